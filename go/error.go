@@ -11,6 +11,9 @@ type Error struct {
 	// IsWritten says that [Topic.Set] or [Topic.Delete] has written although it has timed out. Only the confirmation of its stores is
 	// missing then.
 	IsWritten bool
+	// IsLogLocked says that a join has failed because another process has the topic's log open. [WithLogLockWait] lets a join wait for
+	// that.
+	IsLogLocked bool
 }
 
 // Error returns the message.
@@ -44,5 +47,10 @@ func try(call func(err why) status) error {
 		return nil
 	}
 	defer C.dtt_error_free(reason)
-	return &Error{Status: Status(result), Message: C.GoString(C.dtt_error_message(reason)), IsWritten: bool(C.dtt_error_is_written(reason))}
+	return &Error{
+		Status:      Status(result),
+		Message:     C.GoString(C.dtt_error_message(reason)),
+		IsWritten:   bool(C.dtt_error_is_written(reason)),
+		IsLogLocked: bool(C.dtt_error_is_log_locked(reason)),
+	}
 }

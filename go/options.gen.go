@@ -466,6 +466,12 @@ func WithLogSize(value int64) TopicOption {
 	return setting{"log.size", strconv.FormatInt(value, 10)}.ofTopic()
 }
 
+// WithLogLockWait sets the option `log.lock_wait`. How long a join waits for another process that has the log open, such
+// as the worker that this one replaces. Default: 0s. Limits: 0s to 1d.
+func WithLogLockWait(value time.Duration) TopicOption {
+	return setting{"log.lock_wait", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
+}
+
 // WithTimeoutsJoinPeerTimeout sets the option `timeouts.join_peer_timeout`. The timeout of a call that adds peers.
 // Default: 5s. Limits: 1ms to 365d.
 func WithTimeoutsJoinPeerTimeout(value time.Duration) TopicOption {

@@ -561,7 +561,8 @@ typedef struct dtt_members_t dtt_members_t;
 typedef struct dtt_names_t dtt_names_t;
 
 // A node has what topics need: an endpoint, the gossip layer and the DHT. Its topics keep it alive. When the node and
-// its last topic are freed, it closes in the background.
+// its last topic are freed, it closes in the background. A process that exits normally waits for that, and closes the
+// nodes that are still open, except on Windows.
 typedef struct dtt_node_t dtt_node_t;
 
 // What has become of a removed key's messages. It never changes, and any thread may read it.
@@ -598,7 +599,7 @@ typedef struct dtt_watch_t dtt_watch_t;
 typedef void (*dtt_call_callback_t)(void *userdata);
 
 // The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
-// It may be NULL.
+// It may be NULL. It is not called for what the library itself closes when the process exits.
 typedef void (*dtt_destructor_t)(void *userdata);
 
 // The library calls this function for each event of a queue, one at a time and in order. It may use another thread of
@@ -798,6 +799,10 @@ const char *dtt_error_message(const dtt_error_t *error);
 // Whether dtt_topic_set or dtt_topic_delete has written although it returned DTT_TIMEOUT. Only the confirmation of the `stores` is missing
 // then, and the node goes on spreading the write. False for every other error, and for NULL. Any thread.
 bool dtt_error_is_written(const dtt_error_t *error);
+
+// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
+// join wait for that. False for every other error, and for NULL. Any thread.
+bool dtt_error_is_log_locked(const dtt_error_t *error);
 
 // Frees an error. NULL is fine. Any thread, also in a forked child.
 void dtt_error_free(dtt_error_t *error);

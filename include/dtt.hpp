@@ -67,16 +67,19 @@ inline constexpr milliseconds forever = milliseconds::max();
 // A call that failed.
 class error : public std::runtime_error {
 public:
-    error(dtt_status_t status, const char *message, bool is_written = false)
-        : std::runtime_error(message), status_(status), is_written_(is_written) {}
+    error(dtt_status_t status, const char *message, bool is_written = false, bool is_log_locked = false)
+        : std::runtime_error(message), status_(status), is_written_(is_written), is_log_locked_(is_log_locked) {}
     dtt_status_t status() const noexcept { return status_; }
     const char *name() const noexcept { return dtt_status_name(status_); }
     // Whether topic::set or topic::erase has written although it has timed out: see dtt_error_is_written.
     bool is_written() const noexcept { return is_written_; }
+    // Whether a join has failed because another process has the topic's log open: see dtt_error_is_log_locked.
+    bool is_log_locked() const noexcept { return is_log_locked_; }
 
 private:
     dtt_status_t status_;
     bool is_written_;
+    bool is_log_locked_;
 };
 
 namespace detail {
@@ -110,7 +113,9 @@ public:
     report &operator=(const report &) = delete;
     ~report() { dtt_error_free(error_); }
     operator dtt_error_t **() noexcept { return &error_; }
-    [[noreturn]] void raise(dtt_status_t status) const { throw error(status, dtt_error_message(error_), dtt_error_is_written(error_)); }
+    [[noreturn]] void raise(dtt_status_t status) const {
+        throw error(status, dtt_error_message(error_), dtt_error_is_written(error_), dtt_error_is_log_locked(error_));
+    }
 
 private:
     dtt_error_t *error_ = nullptr;
@@ -725,6 +730,9 @@ public:
     // The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     // authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
+    // How long a join waits for another process that has the log open, such as the worker that this one replaces.
+    // Default: 0s.
+    config &log_lock_wait(milliseconds value) { return set("log.lock_wait", detail::time(value)); }
     // The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_join_peer_timeout(milliseconds value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
     // The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.

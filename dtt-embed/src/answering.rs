@@ -30,7 +30,7 @@ pub(crate) fn inside<T>(call: impl FnOnce() -> T) -> T {
 }
 
 /// How long after its deadline a close waits for the release of callbacks that are idle. The engine may have used up all the time, and
-/// the release takes a moment on another thread. [`crate::closing::LIMIT`] leaves room for it.
+/// the release takes a moment on another thread. [`crate::closing::CALLBACK_LIMIT`] leaves room for it.
 const RELEASE: Duration = Duration::from_millis(80);
 
 /// A listener or an answerer, as a close sees it.

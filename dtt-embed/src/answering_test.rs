@@ -11,7 +11,7 @@ use std::{
 use dtt_core::{ErrorKind, HandlerPermit, Request};
 
 use crate::{
-    Answerer, Error, Listeners, closing, runtime,
+    Answerer, Error, Listeners, runtime,
     support_test::{Gate, LIMIT, alone, inside, pair},
 };
 
@@ -60,7 +60,7 @@ fn requests_are_answered_side_by_side_and_closing_waits_for_all() {
     for _ in 0..2 {
         assert_eq!(told.recv_timeout(LIMIT), Ok(Did::Answer));
     }
-    assert!(runtime::wait(closing::close_topic(topic.clone())).unwrap().unwrap());
+    assert!(topic.begin_close().wait_blocking().are_peers_told);
     assert_eq!(listeners.wait_for_topic(&topic, Instant::now()), Err(Error::ListenerRuns));
     assert_eq!(listeners.wait_for_topic(&other, Instant::now()), Ok(()), "another topic");
     gate.open();

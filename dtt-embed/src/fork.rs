@@ -14,20 +14,25 @@ static FORKED: AtomicBool = AtomicBool::new(false);
 
 extern "C" fn in_the_child() {
     FORKED.store(true, Ordering::Relaxed);
-    free_ports();
+    release_ports_and_locks();
 }
 
 /// How many descriptors a child checks for sockets of its parent's nodes. A process has few when it forks.
 const DESCRIPTORS: i32 = 4096;
 
 /// Lets go of the ports of the parent's nodes. The parent could not open its sockets anew as long as a child has them, and would be
-/// deaf after the next change of its networks. The descriptors stay taken, since objects of the parent name them.
-fn free_ports() {
+/// deaf after the next change of its networks. Locks of files last as long as any process has their descriptors, so a child
+/// would keep the logs of a parent that was killed. The descriptors stay taken, since objects of the parent name them.
+fn release_ports_and_locks() {
     // SAFETY: a forked child may make these system calls. The addresses belong to this function, which takes no lock
     // and no memory.
     unsafe {
         let nothing = libc::open(c"/dev/null".as_ptr(), libc::O_RDWR);
-        for descriptor in (0..DESCRIPTORS).filter(|descriptor| nothing >= 0 && is_a_nodes(*descriptor)) {
+        if nothing < 0 {
+            return;
+        }
+        let sockets = (0..DESCRIPTORS).filter(|descriptor| is_a_nodes(*descriptor));
+        for descriptor in sockets.chain(dtt_core::locked_descriptors()) {
             libc::dup2(nothing, descriptor);
             libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC);
         }

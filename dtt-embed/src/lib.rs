@@ -8,7 +8,7 @@
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
 //! - [`SendOrder`]: concurrent broadcasts, and writes of values, in the order of their calls.
-//! - [`closing`]: the one limit for closing.
+//! - [`closing`]: what the languages add to closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`place`]: which topic a program means, and how it joins it.
 //! - [`access`]: invitations and grants, with or without a name.

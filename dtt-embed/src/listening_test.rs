@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 use dtt_core::{Event, TopicState};
 
 use crate::{
-    Error, Listener, Listeners, Listening, Queue, closing, runtime,
+    Error, Listener, Listeners, Listening, Queue, runtime,
     support_test::{Did, Gate, LIMIT, Tells, alone, inside, pair, send, text},
 };
 
@@ -41,7 +41,7 @@ fn it_is_called_in_order_and_told_the_end_once() {
         }
     }
     assert_eq!(received, ["0", "1", "2", "3", "4"]);
-    assert!(runtime::wait(closing::close_topic(topic)).unwrap().unwrap());
+    assert!(topic.begin_close().wait_blocking().are_peers_told);
     listening.wait(later()).unwrap();
     let rest: Vec<_> = told.iter().collect();
     assert_eq!(rest.iter().filter(|did| **did == Did::End).count(), 1);
@@ -107,7 +107,7 @@ fn a_closed_queue_takes_no_listener() {
     let _inside = inside();
     let (_node, topic) = alone();
     let queue = Queue::new(&topic, Arc::default());
-    assert!(runtime::wait(closing::close_topic(topic)).unwrap().unwrap());
+    assert!(topic.begin_close().wait_blocking().are_peers_told);
     let (listener, _) = Tells::new(&open());
     assert_eq!(queue.listen(listener), Err(Error::Closed));
     assert!(matches!(queue.next(), Ok(crate::Next::Event(_))), "what is in it is there");
@@ -139,9 +139,9 @@ fn hundreds_that_block_leave_the_runtime_its_threads() {
         assert_eq!(told.recv_timeout(LIMIT), Ok(LOOKING), "listener {number} of {BLOCKED}");
     }
     let work = || async { (tokio::spawn(async { 1 }).await, tokio::task::spawn_blocking(|| 2).await) };
-    let (task, blocking) = closing::wait(LIMIT, work).unwrap().expect("the runtime works");
+    let (task, blocking) = runtime::run(work).unwrap();
     assert_eq!((task.unwrap(), blocking.unwrap()), (1, 2));
-    assert!(runtime::wait(closing::close_node(node)).unwrap().unwrap());
+    assert!(node.begin_close().wait_blocking().are_peers_told);
     assert!(all.iter().all(|(listening, _)| !listening.is_done()), "they still block");
     gate.open();
     for (listening, told) in all {

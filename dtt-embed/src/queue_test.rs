@@ -13,7 +13,7 @@ use std::{
 use dtt_core::{Event, TopicState};
 
 use crate::{
-    Error, Next, Queue, closing,
+    Error, Next, Queue,
     descriptor::is_raised,
     runtime,
     support_test::{Gate, LIMIT, Tells, alone, inside, pair, send, text},
@@ -71,7 +71,7 @@ fn a_queue_of_a_topic_that_was_left_gives_what_is_in_it_and_then_its_end() {
     let _inside = inside();
     let (_node, topic, queue) = lonely();
     queue.settle();
-    assert!(runtime::wait(closing::close_topic(topic)).unwrap().unwrap());
+    assert!(topic.begin_close().wait_blocking().are_peers_told);
     queue.settle();
     assert_eq!((queue.next(), queue.next()), (Ok(LOOKING), Ok(Next::End)));
 }

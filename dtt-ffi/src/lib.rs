@@ -2,6 +2,7 @@
 //! Swift and Kotlin bindings are generated.
 
 mod c;
+mod exit;
 pub mod mobile;
 
 pub use c::*;

@@ -15,11 +15,14 @@ export class DttError extends Error {
   readonly code: ErrorCode;
   /** Whether `set` or `delete` has written although the code is `DTT_TIMEOUT`. Only the confirmation of its `stores` is missing then. */
   readonly written: boolean;
+  /** Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that. */
+  readonly logLocked: boolean;
 
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; written?: boolean }) {
+  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; written?: boolean; logLocked?: boolean }) {
     super(message, options);
     this.code = code;
     this.written = options?.written ?? false;
+    this.logLocked = options?.logLocked ?? false;
   }
 }
 
@@ -37,6 +40,7 @@ export function isError(thrown: unknown): thrown is Error {
 function of(thrown: unknown): unknown {
   if (!isError(thrown) || thrown instanceof DttError || !('code' in thrown)) return thrown;
   if (thrown.code === 'UNCONFIRMED') return new DttError('DTT_TIMEOUT', thrown.message, { written: true });
+  if (thrown.code === 'LOG_LOCKED') return new DttError('DTT_INVALID_ARGUMENT', thrown.message, { logLocked: true });
   const code = `DTT_${String(thrown.code)}`;
   return known.has(code) ? new DttError(code as ErrorCode, thrown.message) : new TypeError(thrown.message);
 }

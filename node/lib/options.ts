@@ -210,6 +210,11 @@ export interface LogOptions {
    * with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
    */
   size?: Size;
+  /**
+   * How long a join waits for another process that has the log open, such as the worker that this one replaces.
+   * Default: 0s. Limits: 0s to 1d.
+   */
+  lockWait?: Duration;
 }
 
 /** Timeouts of a topic's calls. */

@@ -10,24 +10,29 @@ pub(crate) type Result<T> = std::result::Result<T, Fault>;
 /// An error that JavaScript gets as soon as it asks for the result. Its code is the name in the engine's table.
 #[derive(Debug, Clone)]
 pub struct Fault {
-    kind: ErrorKind,
+    code: &'static str,
     message: Cow<'static, str>,
-    is_written: bool,
 }
 
 impl Fault {
     pub(crate) fn argument(argument: &str, problem: impl std::fmt::Display) -> Self {
-        Self { kind: ErrorKind::InvalidArgument, message: format!("{argument}: {problem}").into(), is_written: false }
+        Self { code: ErrorKind::InvalidArgument.name(), message: format!("{argument}: {problem}").into() }
     }
 
     pub(crate) fn internal(problem: impl std::fmt::Display) -> Self {
-        Self { kind: ErrorKind::Internal, message: format!("internal error: {problem}").into(), is_written: false }
+        Self { code: ErrorKind::Internal.name(), message: format!("internal error: {problem}").into() }
     }
 }
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
-        Self { kind: error.kind(), message: error.to_string().into(), is_written: error.is_written() }
+        // A thrown error has only a code and a message. `errors.ts` turns the codes that are no kinds into fields.
+        let code = match error.kind() {
+            _ if error.is_written() => "UNCONFIRMED",
+            _ if error.is_log_locked() => "LOG_LOCKED",
+            kind => kind.name(),
+        };
+        Self { code, message: error.to_string().into() }
     }
 }
 
@@ -38,14 +43,12 @@ impl From<dtt_embed::Error> for Fault {
             // Node.js does not fork, and these are the errors of listeners, which it does not use.
             _ => ErrorKind::Internal,
         };
-        Self { kind, message: error.to_string().into(), is_written: false }
+        Self { code: kind.name(), message: error.to_string().into() }
     }
 }
 
 impl From<Fault> for JsError<&'static str> {
     fn from(fault: Fault) -> Self {
-        // A thrown error has only a code and a message. `errors.ts` turns this code into a timeout with `written`.
-        let code = if fault.is_written { "UNCONFIRMED" } else { fault.kind.name() };
-        napi::Error::new(code, fault.message).into()
+        napi::Error::new(fault.code, fault.message).into()
     }
 }

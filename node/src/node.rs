@@ -1,7 +1,7 @@
 //! Nodes.
 
 use dtt_core::{JoinOptions, parse};
-use dtt_embed::{Owned, closing};
+use dtt_embed::Owned;
 use napi::bindgen_prelude::{ClassInstance, Uint8ArraySlice};
 use napi_derive::napi;
 
@@ -56,8 +56,11 @@ pub fn start_node(options: Vec<(String, OptionValue)>, key: Option<Uint8ArraySli
 /// Closes nodes and waits for it: for the end of the process.
 #[napi]
 pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>) -> Result<()> {
-    let nodes = nodes.iter().map(|node| Ok(node.0.get()?.clone())).collect::<Result<Vec<_>>>()?;
-    Ok(closing::close_at_exit(nodes, closing::LIMIT)?)
+    let closing = nodes.iter().map(|node| Ok(node.0.get()?.begin_close())).collect::<Result<Vec<_>>>()?;
+    for node in closing {
+        node.wait_blocking();
+    }
+    Ok(())
 }
 
 #[napi]
@@ -177,12 +180,8 @@ impl Node {
     /// Closes all topics and all connections.
     #[napi]
     pub fn close(&self) -> Result<Call<()>> {
-        let node = self.0.get()?.clone();
-        // Closing begins with the first poll, so it happens even if the caller stops waiting at once.
-        Call::try_now(async move {
-            closing::close_node(node).await?;
-            Ok::<_, Fault>(())
-        })
+        let closing = self.0.get()?.begin_close();
+        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) })
     }
 }
 

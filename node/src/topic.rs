@@ -371,12 +371,8 @@ impl Topic {
 
     #[napi]
     pub fn close(&self) -> Result<Call<()>> {
-        let topic = self.0.get()?.clone();
-        Call::try_now(async move {
-            // Its task may wait for a rotation of the program.
-            closing::close_topic(topic).await?;
-            Ok::<_, Fault>(())
-        })
+        let closing = self.0.get()?.begin_close();
+        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) })
     }
 }
 

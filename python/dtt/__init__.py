@@ -56,6 +56,7 @@ if TYPE_CHECKING:
         HandlerBusyError,
         InternalError,
         InvalidArgumentError,
+        LogLockedError,
         LostError,
         NotAMemberError,
         RecordError,
@@ -128,6 +129,7 @@ __all__ = [
     "KeyInUse",
     "Lagged",
     "LogConfig",
+    "LogLockedError",
     "LostError",
     "Member",
     "MemberChanged",
@@ -197,7 +199,7 @@ _NAMES = {
     "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
-    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnconfirmedError UnsupportedError",  # noqa: E501
+    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LogLockedError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnconfirmedError UnsupportedError",  # noqa: E501
     "dtt._events": "Event Events Subscription Watch",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
     "dtt._node": "Node",

@@ -46,6 +46,10 @@ class JoinStorageError(StorageError, InvalidArgumentError):
     """The disk is full when a log is opened. Programs catch every failure to open a log as InvalidArgumentError."""
 
 
+class LogLockedError(InvalidArgumentError):
+    """Another process has the topic's log open. The option ``log.lock_wait`` lets a join wait for that."""
+
+
 class DhtError(DttError):
     """The DHT could not be reached, or nobody stored the record."""
 
@@ -113,6 +117,7 @@ BY_KIND: dict[int, type[DttError]] = {
     109: StorageError,
     1000: ForkedError,
     1001: UnconfirmedError,
+    1003: LogLockedError,
 }
 
 #: The kind of an error of the option ``log.path``.

@@ -186,6 +186,8 @@ class LogConfig(Options, prefix="log."):
     size: int = 268435456
     """The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     authors with few messages. Limits: 1 to 4095MiB."""
+    lock_wait: Duration = 0.0
+    """How long a join waits for another process that has the log open, such as the worker that this one replaces."""
 
 
 @dataclass(frozen=True)

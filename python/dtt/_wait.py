@@ -292,14 +292,14 @@ def block(call: _dtt.Call[T]) -> T:
 
 
 def _end() -> None:
-    """Closes all nodes and ends the threads of this package before the interpreter ends. Only logs have no limit."""
+    """Closes all nodes and ends the threads of this package before the interpreter ends."""
     global _ended
     if _ended:
         return
     _ended = True
     _dtt.stop_wakes()
     with contextlib.suppress(Exception):
-        _dtt.close_all_nodes(_dtt.CLOSE_LIMIT - THREADS_LIMIT)
+        _dtt.close_all_nodes()
     for stop in (_dtt.stop_rotations, _dtt.stop_log):
         stop()
     _services.join(THREADS_LIMIT)

@@ -16,6 +16,8 @@ impl FaultKind {
     const UNCONFIRMED: Self = Self(1001);
     /// A log cannot be opened. The engine's kind is that of any wrong argument.
     const LOG_PATH: Self = Self(1002);
+    /// Another process has a log open. The engine's kind is that of any wrong argument.
+    const LOG_LOCKED: Self = Self(1003);
 
     pub(crate) const fn of(kind: ErrorKind) -> Self {
         Self(kind.code())
@@ -54,6 +56,7 @@ impl Fault {
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         let kind = match error {
+            _ if error.is_log_locked() => FaultKind::LOG_LOCKED,
             Error::InvalidArgument { argument: "log.path", .. } => FaultKind::LOG_PATH,
             _ if error.is_written() => FaultKind::UNCONFIRMED,
             _ => FaultKind::of(error.kind()),

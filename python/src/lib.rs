@@ -88,6 +88,6 @@ mod _dtt {
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
         process::claim(module.py())?;
         module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
-        module.add("CLOSE_LIMIT", dtt_embed::closing::LIMIT.as_secs_f64())
+        module.add("CLOSE_LIMIT", dtt_embed::closing::CALLBACK_LIMIT.as_secs_f64())
     }
 }

@@ -1,12 +1,9 @@
 //! Nodes, and how they close at the end of the process.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, Weak},
-};
+use std::path::PathBuf;
 
 use dtt_core::JoinOptions;
-use dtt_embed::{Unpoisoned, closing, place::Joining};
+use dtt_embed::place::Joining;
 use pyo3::{IntoPyObjectExt, prelude::*};
 
 use crate::{
@@ -22,12 +19,9 @@ use crate::{
     topic::Topic,
 };
 
-/// Nodes that may still be open when the process ends.
-static NODES: Mutex<Vec<Weak<Engine<dtt_core::Node>>>> = Mutex::new(Vec::new());
-
 /// A running node.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Node(Arc<Engine<dtt_core::Node>>);
+pub(crate) struct Node(Engine<dtt_core::Node>);
 
 /// Checks the options of a node.
 #[pyfunction]
@@ -41,15 +35,7 @@ pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool) -> Py
     let config = node_config(config)?;
     let config = if has_lasting_key { config } else { config.with_temporary_key() };
     let spawn = async { dtt_core::Node::spawn(config).await.map_err(Fault::of_start) };
-    let call = Call::begin(spawn, |py, node| {
-        let node = Arc::new(Engine::new(node));
-        let mut nodes = NODES.lock().unpoisoned();
-        nodes.retain(|node| node.strong_count() > 0);
-        nodes.push(Arc::downgrade(&node));
-        drop(nodes);
-        Ok(Py::new(py, Node(node))?.into_any())
-    });
-    Ok(call?)
+    Ok(Call::begin(spawn, |py, node| Ok(Py::new(py, Node(Engine::new(node)))?.into_any()))?)
 }
 
 #[pymethods]
@@ -168,20 +154,14 @@ impl Node {
 
     /// Closes all topics and all connections.
     fn close(&self) -> Result<Call, Fault> {
-        let node = self.0.get()?.clone();
-        let end = async move {
-            closing::close_node(node).await?;
-            Ok::<_, Fault>(())
-        };
-        // Closing begins with the first poll, so it happens even if the caller stops waiting at once.
-        Call::try_now(end, nothing)
+        let closing = self.0.get()?.begin_close();
+        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) }, nothing)
     }
 
     /// Closes in the background. This is for a node that the program has forgotten, while something still has one of
     /// its topics.
     fn abandon(&self) -> Result<(), Fault> {
-        let node = self.0.get()?.clone();
-        runtime::handle()?.spawn(async move { node.close().await });
+        self.0.get()?.begin_close();
         Ok(())
     }
 
@@ -191,17 +171,10 @@ impl Node {
     }
 }
 
-/// Closes all nodes, and waits for it without the interpreter's lock, for this many seconds at most.
+/// Closes all nodes, and waits for it without the interpreter's lock.
 #[pyfunction]
-pub(crate) fn close_all_nodes(py: Python<'_>, limit: f64) -> PyResult<()> {
-    let limit = seconds("limit", limit)?;
+pub(crate) fn close_all_nodes(py: Python<'_>) -> PyResult<()> {
     runtime::not_forked()?;
-    let listed: Vec<_> = NODES.lock().unpoisoned().drain(..).collect();
-    let nodes: Vec<_> = listed.iter().filter_map(Weak::upgrade).collect();
-    if nodes.is_empty() {
-        return Ok(());
-    }
-    let nodes = nodes.iter().filter_map(|node| node.get().ok().cloned()).collect();
-    py.detach(|| closing::close_at_exit(nodes, limit)).map_err(Fault::from)?;
+    py.detach(dtt_core::close_all_nodes);
     Ok(())
 }

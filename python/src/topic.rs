@@ -404,13 +404,8 @@ impl Topic {
 
     /// Closes the topic.
     fn close(&self) -> Result<Call, Fault> {
-        let topic = self.0.get()?.clone();
-        let close = async move {
-            // Its task may wait for a rotation of the program.
-            closing::close_topic(topic).await?;
-            Ok::<_, Fault>(())
-        };
-        Call::try_now(close, nothing)
+        let closing = self.0.get()?.begin_close();
+        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) }, nothing)
     }
 }
 

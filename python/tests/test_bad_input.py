@@ -198,6 +198,7 @@ def test_every_kind_of_error_has_its_class() -> None:
         109: "StorageError",
         1000: "ForkedError",
         1001: "UnconfirmedError",
+        1003: "LogLockedError",
     }
     for made in _errors.BY_KIND.values():
         assert issubclass(made, dtt.DttError)

@@ -204,6 +204,9 @@ pub enum Error {
     TableFull(String),
 }
 
+/// How the message of an error with [`Error::is_log_locked`] ends.
+pub(crate) const LOG_IS_LOCKED: &str = "another process uses it";
+
 impl Error {
     /// The kind of this error, with its fixed number.
     pub fn kind(&self) -> ErrorKind {
@@ -229,6 +232,12 @@ impl Error {
     /// Whether a write of a value has happened although its call has timed out. Only its confirmation is missing then.
     pub fn is_written(&self) -> bool {
         matches!(self, Error::ValueTimeout { is_written: true, .. })
+    }
+
+    /// Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that.
+    pub fn is_log_locked(&self) -> bool {
+        // Programs match this variant with both of its fields, so it can get no third one.
+        matches!(self, Error::InvalidArgument { argument: "log.path", problem } if problem.ends_with(LOG_IS_LOCKED))
     }
 
     /// The error for a component that needs a socket and a thread. `EAGAIN` means that no thread is left.

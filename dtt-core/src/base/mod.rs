@@ -7,8 +7,12 @@ pub(crate) mod backoff;
 #[cfg(feature = "net")]
 pub(crate) mod clock;
 #[cfg(feature = "net")]
+pub(crate) mod closing;
+#[cfg(feature = "net")]
 pub(crate) mod connection;
 pub(crate) mod error;
+#[cfg(feature = "net")]
+pub(crate) mod files;
 pub(crate) mod ids;
 #[cfg(feature = "net")]
 pub(crate) mod mode;

@@ -49,9 +49,11 @@ pub trait Host: Debug + Send + Sync {
     fn dht_put(&self, key: [u8; 32], value: Box<[u8]>, seq: i64) -> BoxFuture<'static, ()>;
     /// Opens a file, which is made if there is none.
     fn open(&self, path: &FilePath) -> io::Result<Box<dyn StorageBackend>>;
+    /// Flushes a file on a file system that has no full flush.
+    fn fsync(&self, path: &FilePath) -> io::Result<()>;
     /// Deletes a file.
     fn remove(&self, path: &FilePath);
-    /// The inode to which a path leads, also through symbolic links. No two files ever have the same one.
+    /// The inode to which a path leads, also through symbolic links. No two files with content ever have the same one.
     fn identity(&self, path: &FilePath) -> Option<u128>;
     /// The path without symbolic links.
     fn canonical(&self, path: &FilePath) -> PathBuf;

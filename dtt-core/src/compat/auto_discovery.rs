@@ -20,7 +20,7 @@ use crate::{
     discovery::{Context, KnownPeers},
     events::{Event, Events},
     node::NodeConfig,
-    topic::{Parts, Topic},
+    topic::{Closer, Parts, Topic},
     transport::Addresses,
 };
 
@@ -121,7 +121,8 @@ impl Topic {
         let keep = Arc::new(Counted::new(record_publisher.pub_key().to_bytes()));
         let parts = Parts::new(context, CancellationToken::new())?;
         let stack = foreign_gossip::subscribe(gossip, &parts).await?;
-        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep, None);
+        let closer = Closer::new(&parts);
+        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep, closer);
         if !async_bootstrap {
             topic.joined().await?;
         }

@@ -6,6 +6,7 @@ use super::{settings::settings, table::Limits};
 const KEEP: Limits = Limits::Time(Duration::from_secs(1), Duration::from_secs(36_500 * 24 * 3600));
 /// The number fits into 32 bits, so that it fits everywhere.
 const SIZE: Limits = Limits::Size(1, 4095 << 20);
+const LOCK_WAIT: Limits = Limits::Time(Duration::ZERO, Duration::from_secs(24 * 3600));
 
 settings! {
     /// The log, which stores a topic's messages on disk. Protocol version 1 has none.
@@ -18,6 +19,8 @@ settings! {
         /// The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
         /// authors with few messages.
         size: usize = "256MiB" within SIZE;
+        /// How long a join waits for another process that has the log open, such as the worker that this one replaces.
+        lock_wait: Duration = "0s" within LOCK_WAIT;
     }
     lend {
         /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals

@@ -68,7 +68,7 @@ impl Reader {
 
     /// Reads up to a position. If the file cannot be read that far, the last event is `Lagged`.
     pub(crate) async fn read_to(mut self, last: u64) {
-        let _ = self.log.flush().await;
+        self.prepare(last).await;
         let on_disk = self.log.status().borrow().on_disk.min(last);
         while self.position < on_disk && self.read(on_disk).await == Some(true) {}
         if self.position < last {
@@ -79,7 +79,7 @@ impl Reader {
 
     /// Reads the last `count` messages up to a position, and the gaps between and behind them.
     pub(crate) async fn read_page(mut self, last: u64, count: usize) {
-        let _ = self.log.flush().await;
+        self.prepare(last).await;
         match self.stored.page_start(last, count).await {
             Some(start) => self.position = start,
             None => return self.push(&[Event::Lagged(None)]).await.unwrap_or_default(),
@@ -87,6 +87,14 @@ impl Reader {
         // A page shows the log's entries, and answers for nothing that the log lacks.
         self.reported_lag = self.log.status().borrow().lagged_at;
         self.read_to(last).await;
+    }
+
+    /// Makes the entries up to a position readable, also while the node is suspended.
+    async fn prepare(&mut self, last: u64) {
+        self.stored.read_while_suspended();
+        if self.log.status.borrow().on_disk < last {
+            let _ = self.log.with_file(self.log.flush()).await;
+        }
     }
 
     /// Reads until the topic closes or the subscriber is dropped. `live` has the events that the log does not record.

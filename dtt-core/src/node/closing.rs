@@ -1,62 +1,230 @@
-//! How a node closes its endpoint, and how another one gets its port.
+//! How a node closes, how the process closes its nodes when it exits, and how another node gets a closing one's port.
 
 use std::{
     io::ErrorKind,
     net::{SocketAddr, UdpSocket},
     pin::pin,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
 };
 
+use futures_util::{FutureExt, future::join_all};
 use iroh::protocol::Router;
 use tokio::sync::watch;
 
 use super::timers;
-use crate::base::time::{Instant, sleep};
+use crate::{
+    base::{
+        closing::{Closing, Stages},
+        sync::Unpoisoned,
+        task::Spawner,
+        time::{Instant, sleep},
+    },
+    topic::Closer,
+    wire::TopicId,
+};
 
-/// The nodes of this process that close now.
-static CLOSING: AtomicUsize = AtomicUsize::new(0);
+/// The nodes of this process that are open or closing.
+static NODES: Mutex<Vec<Weak<NodeCloser>>> = Mutex::new(Vec::new());
 
-/// Counts a closing node until dropped.
-#[derive(Debug)]
-pub(crate) struct Closing(());
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Open,
+    /// The topics wait for their peers.
+    Draining,
+    /// The topics are stopped, and the endpoint closes.
+    ShuttingDown,
+    PeersTold,
+    /// The ports are free.
+    Released,
+}
 
-impl Closing {
-    pub(crate) fn begins() -> Self {
-        CLOSING.fetch_add(1, Ordering::SeqCst);
-        Self(())
+/// Closes one node. It does not keep the node alive, and still works after the node's last handle is gone.
+pub(super) struct NodeCloser {
+    close_timeout: Duration,
+    runtime: Spawner,
+    stage: watch::Sender<Stage>,
+    /// The topics that are being opened, are open or are closing.
+    topics: Mutex<Vec<Closer>>,
+    /// Stops the topics at once, and begins to close the endpoint.
+    shut_down: Box<dyn Fn() + Send + Sync>,
+}
+
+impl NodeCloser {
+    pub(super) fn new(close_timeout: Duration, shut_down: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
+        let closer = Arc::new(Self {
+            close_timeout,
+            runtime: Spawner::current(),
+            stage: watch::Sender::new(Stage::Open),
+            topics: Mutex::default(),
+            shut_down: Box::new(shut_down),
+        });
+        let mut nodes = NODES.lock().unpoisoned();
+        nodes.retain(|node| node.strong_count() > 0);
+        nodes.push(Arc::downgrade(&closer));
+        closer
+    }
+
+    /// Returns false if the node has begun to close, and takes no further topic.
+    pub(super) fn add(&self, topic: Closer) -> bool {
+        let mut topics = self.topics.lock().unpoisoned();
+        if self.has_begun() {
+            return false;
+        }
+        topics.retain(|topic| !topic.is_closed());
+        topics.push(topic);
+        true
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        *self.stage.borrow() > Stage::Open
+    }
+
+    fn topics(&self) -> Vec<Closer> {
+        self.topics.lock().unpoisoned().clone()
+    }
+
+    /// Waits for the topics with this id that have begun to close.
+    pub(super) async fn topic_closed(&self, id: &TopicId) {
+        let closing: Vec<Closer> = self
+            .topics
+            .lock()
+            .unpoisoned()
+            .iter()
+            .filter(|topic| topic.id == *id && topic.has_begun())
+            .cloned()
+            .collect();
+        join_all(closing.into_iter().map(Closer::closed)).await;
+    }
+
+    /// Begins to close the node, if nobody has.
+    pub(super) fn begin(self: &Arc<Self>) -> Closing {
+        let is_first = self.advance(Stage::Draining);
+        let topics = self.topics();
+        let mut logs = Vec::new();
+        let mut queues = Vec::new();
+        let mut has_open_log = false;
+        for stages in topics.iter().map(Closer::begin) {
+            has_open_log |= stages.has_open_log;
+            logs.push(stages.log);
+            queues.push(stages.queues);
+        }
+        if is_first {
+            let closer = self.clone();
+            self.runtime.spawn(async move {
+                join_all(topics.into_iter().map(Closer::drained)).await;
+                (closer.shut_down)();
+            });
+        }
+        let closer = self.clone();
+        let peers = async move {
+            let mut stage = closer.stage.subscribe();
+            let _shuts_down = ShutDownOnDrop(closer);
+            let _ = stage.wait_for(|stage| *stage >= Stage::PeersTold).await;
+        };
+        let stages = Stages {
+            peers: peers.boxed(),
+            log: join_all(logs).map(|results| results.into_iter().collect()).boxed(),
+            has_open_log,
+            queues: join_all(queues).map(drop).boxed(),
+        };
+        Closing::new(stages, self.close_timeout, self.runtime.clone())
+    }
+
+    /// `None` if the endpoint has begun to close before.
+    pub(super) fn begin_shutdown(self: &Arc<Self>) -> Option<Shutdown> {
+        self.advance(Stage::ShuttingDown).then(|| Shutdown(self.clone()))
+    }
+
+    /// Returns false if the node has reached that stage before.
+    fn advance(&self, next: Stage) -> bool {
+        self.stage.send_if_modified(|stage| {
+            let is_new = *stage < next;
+            *stage = next.max(*stage);
+            is_new
+        })
+    }
+
+    /// Whether the node's ports may become free without a further call. A closing topic may be the last thing that keeps the node.
+    fn may_release_ports(&self) -> bool {
+        let stage = *self.stage.borrow();
+        match stage {
+            Stage::Open => self.topics().iter().any(|topic| topic.has_begun() && !topic.is_closed()),
+            Stage::Draining | Stage::ShuttingDown | Stage::PeersTold => true,
+            Stage::Released => false,
+        }
     }
 }
 
-impl Drop for Closing {
+struct ShutDownOnDrop(Arc<NodeCloser>);
+
+impl Drop for ShutDownOnDrop {
     fn drop(&mut self) {
-        CLOSING.fetch_sub(1, Ordering::SeqCst);
+        (self.0.shut_down)();
+    }
+}
+
+/// An endpoint that closes. Dropping this tells that its ports are free.
+pub(super) struct Shutdown(Arc<NodeCloser>);
+
+impl Shutdown {
+    /// Shuts down all protocols and the endpoint. A suspended node has no router.
+    pub(super) async fn run(&self, router: Option<Router>, peers_know: impl Future<Output = ()>) {
+        let tell = || self.0.advance(Stage::PeersTold);
+        match router {
+            Some(router) => end(router, peers_know.map(|()| _ = tell())).await,
+            None => peers_know.await,
+        }
+        tell();
+    }
+
+    /// Keeps the node listed until its topics are closed, so that a process that exits waits for their logs.
+    pub(super) async fn finish(self) {
+        self.0.advance(Stage::Released);
+        join_all(self.0.topics().into_iter().map(Closer::closed)).await;
+    }
+}
+
+impl Drop for Shutdown {
+    fn drop(&mut self) {
+        self.0.advance(Stage::Released);
+    }
+}
+
+/// Shuts down all protocols and the endpoint. `meanwhile` is dropped if that ends first.
+async fn end(router: Router, meanwhile: impl Future<Output = ()>) {
+    let mut close = pin!(router.shutdown());
+    let ended = tokio::select! {
+        ended = &mut close => ended,
+        () = meanwhile => close.await,
+    };
+    if let Err(error) = ended {
+        tracing::warn!(target: "dtt::node", %error, "the router ended with an error");
+    }
+}
+
+fn nodes() -> Vec<Arc<NodeCloser>> {
+    NODES.lock().unpoisoned().iter().filter_map(Weak::upgrade).collect()
+}
+
+/// Not for programs: closes every node of a process that exits, each within its `close_timeout`. It also waits for the nodes that are
+/// closing already. Blocks.
+pub fn close_all_nodes() {
+    let closing: Vec<Closing> = nodes().iter().map(NodeCloser::begin).collect();
+    for node in closing {
+        node.block(timers::EXIT_LOG_TIMEOUT);
     }
 }
 
 /// Waits for a port that a closing node of this process still holds, so that a program can restart its node.
 pub(super) async fn until_free(address: SocketAddr) {
     let begin = Instant::now();
-    while begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && CLOSING.load(Ordering::SeqCst) > 0 && is_taken(address) {
+    let may_become_free = || nodes().iter().any(|node| node.may_release_ports());
+    while begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && may_become_free() && is_taken(address) {
         sleep(timers::PORT_POLL_INTERVAL).await;
     }
 }
 
 pub(crate) fn is_taken(address: SocketAddr) -> bool {
     UdpSocket::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
-}
-
-/// Shuts down all protocols and the endpoint. Signals as soon as the peers have been notified.
-pub(crate) async fn end(router: Router, peers_know: impl Future<Output = ()>, notifier: watch::Sender<bool>) {
-    let mut close = pin!(router.shutdown());
-    let ended = tokio::select! {
-        ended = &mut close => ended,
-        () = peers_know => {
-            notifier.send_replace(true);
-            close.await
-        }
-    };
-    if let Err(error) = ended {
-        tracing::warn!(target: "dtt::node", %error, "the router ended with an error");
-    }
-    notifier.send_replace(true);
 }

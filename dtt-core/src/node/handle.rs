@@ -10,16 +10,15 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, future::join_all};
+use futures_util::FutureExt;
 use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey};
 use lru::LruCache;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use self::activity::Activity;
 use super::{
-    closing::{Closing, end},
+    closing::NodeCloser,
     config::{NodeConfig, Relays},
     endpoint::{bind, closed_endpoint},
     peer_path::PeerPath,
@@ -30,12 +29,13 @@ use super::{
 use crate::{
     base::{
         clock::{SleepDetector, unix_seconds},
+        closing::Closing,
         error::Result,
         platform::HAS_UDP,
         random::generate_secret_key,
         sync::Unpoisoned,
         task::{self, Spawner},
-        time::{Instant, sleep, timeout_at},
+        time::sleep,
         worker,
     },
     dht::Dht,
@@ -94,8 +94,6 @@ struct Inner {
     addresses: Addresses,
     token: CancellationToken,
     topics: tokio::sync::Mutex<HashMap<TopicId, Vec<WeakTopic>>>,
-    /// Has a receiver for each open log, also if the program has dropped that log's topic.
-    open_logs: watch::Sender<()>,
     /// The last session of this node in each private topic: a clock that goes backwards must not give it again.
     sessions: Mutex<LruCache<TopicId, u64>>,
     /// What the node remembers between its runs, if it has a folder.
@@ -106,8 +104,7 @@ struct Inner {
     span: tracing::Span,
     activity: Activity,
     runtime: Spawner,
-    /// Set when closing has begun. The value tells whether the connected peers know of it.
-    closed: OnceLock<watch::Receiver<bool>>,
+    closer: Arc<NodeCloser>,
 }
 
 /// Shows the id and whether the node is closed. The endpoint's own `Debug` would fill pages.
@@ -204,7 +201,8 @@ impl Node {
             }
         }));
         tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
-        let inner = Inner {
+        let inner = Arc::new_cyclic(|node: &Weak<Inner>| Inner {
+            closer: Inner::closer(node.clone(), config.close_timeout()),
             config,
             endpoint,
             given: OnceLock::new(),
@@ -217,7 +215,6 @@ impl Node {
             addresses,
             token: token.clone(),
             topics: Default::default(),
-            open_logs: Default::default(),
             sessions: Mutex::new(LruCache::sparse(MAX_SESSIONS)),
             state,
             lan,
@@ -226,9 +223,7 @@ impl Node {
             span: tracing::Span::current(),
             activity: Activity::default(),
             runtime: Spawner::current(),
-            closed: OnceLock::new(),
-        };
-        let inner = Arc::new(inner);
+        });
         let node = Arc::downgrade(&inner);
         task::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
         let (node, steps) = (Arc::downgrade(&inner), inner.gossip.peers().hole_punch_steps());
@@ -304,36 +299,13 @@ impl Node {
     /// This closes all handles of the node and of its topics. Closing twice is fine. If the caller stops waiting,
     /// closing goes on in the background.
     pub async fn close(&self) {
-        let limit = Instant::now() + self.inner.config.close_timeout();
-        // Also if the caller does not wait for the topics.
-        let closes = Closes(&self.inner);
-        let topics = self.inner.open_topics().await;
-        join_all(topics.iter().map(Topic::settle)).await;
-        drop(closes);
-        let mut closed = self.inner.begin_close();
-        let ended = async {
-            // The tasks of the topics end by themselves, and perhaps a little later than the endpoint.
-            let _ = closed.wait_for(|closed| *closed).await;
-            for topic in self.inner.open_topics().await {
-                topic.close().await;
-            }
-        };
-        if timeout_at(limit, ended).await.is_err() {
-            tracing::debug!(target: "dtt::node", "peers have not acknowledged the close yet; closing goes on");
-        }
-        self.logs_closed().await;
+        self.begin_close().wait().await;
     }
 
-    /// Not for programs: whether closing has to wait for a disk.
+    /// Not for programs: begins [`Node::close`] before it returns, on any thread. The result waits for it, and tells how it went.
     #[doc(hidden)]
-    pub fn has_open_logs(&self) -> bool {
-        !self.inner.open_logs.is_closed()
-    }
-
-    /// Not for programs: waits until the node has no open log.
-    #[doc(hidden)]
-    pub async fn logs_closed(&self) {
-        self.inner.open_logs.closed().await;
+    pub fn begin_close(&self) -> Closing {
+        self.inner.closer.begin()
     }
 
     /// How long [`Node::close`] waits for peers at the most: what the node was configured with.
@@ -343,7 +315,7 @@ impl Node {
 
     /// Whether the node has been closed.
     pub fn is_closed(&self) -> bool {
-        self.inner.token.is_cancelled()
+        self.inner.closer.has_begun()
     }
 }
 
@@ -358,55 +330,46 @@ impl Inner {
         self.topics.lock().await.values().flatten().filter_map(WeakTopic::upgrade).collect()
     }
 
+    fn closer(node: Weak<Self>, close_timeout: Duration) -> Arc<NodeCloser> {
+        NodeCloser::new(close_timeout, move || {
+            if let Some(node) = node.upgrade() {
+                node.shut_down();
+            }
+        })
+    }
+
     /// Cancels every topic and closes the endpoint. A task of its own does this, so that an impatient caller cannot
     /// stop it half-way.
-    fn begin_close(&self) -> watch::Receiver<bool> {
+    fn shut_down(&self) {
+        let Some(shutdown) = self.closer.begin_shutdown() else { return };
         self.token.cancel();
-        let begin = || {
-            let (notifier, closed) = watch::channel(false);
-            let (router, endpoint) = (self.renewal.router.lock().unpoisoned().take(), self.endpoint.clone());
-            let (peers_know, state) = (self.connections.peers_know(), self.state.clone());
-            let closing = Closing::begins();
-            self.runtime.spawn(async move {
-                if let Some(state) = state {
-                    let save = async move {
-                        state.save().await;
-                        state.close();
-                    };
-                    // A task of its own, since it panics if the system has no thread left for the disk.
-                    let _ = task::spawn(save).await;
-                }
-                if let Some(router) = router {
-                    end(router, peers_know, notifier).await;
-                } else {
-                    peers_know.await;
-                    drop(notifier);
-                }
-                if let Some(endpoint) = endpoint.release() {
-                    worker::drop_on_worker(endpoint).await;
-                }
-                sleep(timers::RELEASE_GRACE).await;
-                drop(closing);
-            });
-            closed
-        };
-        self.closed.get_or_init(begin).clone()
-    }
-}
-
-/// Begins to close the node when it is dropped.
-struct Closes<'a>(&'a Inner);
-
-impl Drop for Closes<'_> {
-    fn drop(&mut self) {
-        self.0.begin_close();
+        let router = self.renewal.router.lock().unpoisoned().take();
+        let endpoint = self.endpoint.clone();
+        let peers_know = self.connections.peers_know();
+        let state = self.state.clone();
+        self.runtime.spawn(async move {
+            if let Some(state) = state {
+                let save = async move {
+                    state.save().await;
+                    state.close();
+                };
+                // A task of its own, since it panics if the system has no thread left for the disk.
+                let _ = task::spawn(save).await;
+            }
+            shutdown.run(router, peers_know).await;
+            if let Some(released) = endpoint.release() {
+                worker::drop_on_worker(released).await;
+            }
+            sleep(timers::RELEASE_GRACE).await;
+            shutdown.finish().await;
+        });
     }
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
         // Peers should not have to wait for a timeout to learn that we are gone.
-        self.begin_close();
+        self.shut_down();
         if let Some(endpoint) = self.given.take() {
             drop(worker::drop_on_worker(endpoint));
         }

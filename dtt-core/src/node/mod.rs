@@ -36,6 +36,7 @@ mod timers;
 
 #[cfg(feature = "net")]
 pub use self::{
+    closing::close_all_nodes,
     config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays},
     diagnosis::{Check, diagnose},
     handle::Node,

@@ -224,7 +224,7 @@ impl RequestServer {
         self.unfinished.wait().await;
     }
 
-    pub(crate) fn is_draining(&self) -> bool {
+    fn is_draining(&self) -> bool {
         self.unfinished.is_closed()
     }
 

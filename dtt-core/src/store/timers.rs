@@ -6,7 +6,7 @@ use std::time::Duration;
 pub(super) const COMMIT_BACKOFF: Duration = Duration::from_secs(1);
 /// How often an idle writer verifies that the log's files are in their places.
 pub(super) const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// How long opening a topic's log waits for a node that is closing it.
+/// How long opening a topic's log waits for another node of the process that has it, and has not begun to close it.
 pub(super) const LOG_RELEASE_WAIT: Duration = Duration::from_secs(3);
 /// The longest sleep of an idle writer, which then records how long the log has been open.
 pub(super) const MAX_IDLE: Duration = Duration::from_secs(3600);

@@ -19,12 +19,13 @@ use std::{
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
 use tracing::Instrument;
 
-use super::{parts::Parts, version::Outbound};
+use super::{closer::Closer, parts::Parts, version::Outbound};
 use crate::{
     access::Access,
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
+        task::Spawner,
         time::timeout,
     },
     config::{AddressHints, Protocol},
@@ -41,7 +42,7 @@ pub(crate) use self::weak::WeakTopic;
 
 /// A topic that has been joined. Cheap to clone, and usable from any thread.
 ///
-/// It lives as long as any of its handles, senders, receivers or event queues. Then its background work ends.
+/// It lives as long as any of its handles, senders, receivers or event queues. Then it closes in the background.
 #[derive(Clone)]
 pub struct Topic {
     inner: Arc<Inner>,
@@ -62,13 +63,15 @@ struct Inner {
     instance: u64,
     name: Option<String>,
     close_timeout: Duration,
+    closer: Closer,
+    runtime: Spawner,
     /// What the topic runs on, such as its node.
     _keep: Keep,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.parts.token.cancel();
+        self.closer.requested.cancel();
     }
 }
 

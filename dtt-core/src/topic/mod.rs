@@ -2,6 +2,7 @@
 //!
 //! It offers the public `handle`, and owns the task (`driver`) that polls the features. `private` puts them together.
 
+mod closer;
 mod driver;
 mod features;
 mod handle;
@@ -12,6 +13,7 @@ mod version;
 
 pub use self::handle::Topic;
 pub(crate) use self::{
+    closer::Closer,
     handle::WeakTopic,
     parts::Parts,
     version::{Inbound, NodeServices, Outbound, Stack, Version},

@@ -143,7 +143,8 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
 /// A join that fails has released its log when it returns.
 async fn or_close<T>(result: Result<T>, log: Option<&Arc<Log>>) -> Result<T> {
     if let Some(log) = log.filter(|_| result.is_err()) {
-        log.close().await;
+        // The join's own error is the reason, and the writer has logged one of the disk.
+        let _ = log.close().await;
     }
     result
 }
@@ -184,10 +185,6 @@ impl Outbound for Features {
         let [settles, drains] = [PAYLOAD_DRAIN_SHARE, REQUEST_DRAIN_SHARE].map(|part| close_timeout.mul_f64(part));
         let settled = future::join(self.delivery.settled(), self.values.hand_over());
         future::join(timeout(settles, settled), timeout(drains, self.requests.drain())).map(drop).boxed()
-    }
-
-    fn is_draining(&self) -> bool {
-        self.requests.is_draining()
     }
 
     fn close(&self) {

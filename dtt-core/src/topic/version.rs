@@ -77,10 +77,6 @@ pub(crate) trait Outbound: Debug + Send + Sync {
         ready(()).boxed()
     }
 
-    fn is_draining(&self) -> bool {
-        false
-    }
-
     /// The topic's task has ended.
     fn close(&self) {}
 }

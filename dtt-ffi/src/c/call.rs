@@ -80,7 +80,9 @@ struct Function(extern "C" fn(*mut c_void), Userdata);
 
 impl Wake for Function {
     fn wake(self: Arc<Self>) {
-        (self.0)(self.1.pointer());
+        if !crate::exit::has_begun() {
+            (self.0)(self.1.pointer());
+        }
     }
 }
 

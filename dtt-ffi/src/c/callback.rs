@@ -30,7 +30,9 @@ impl Callback {
 
 impl Listener for Callback {
     fn call(&mut self, event: Event) {
-        (self.function)(self.userdata.pointer(), Tagged::new(dtt_event_t::new(event)).view());
+        if !crate::exit::has_begun() {
+            (self.function)(self.userdata.pointer(), Tagged::new(dtt_event_t::new(event)).view());
+        }
     }
 
     fn end(self) {

@@ -18,6 +18,7 @@ pub struct dtt_error_t {
     status: dtt_status_t,
     message: CString,
     is_written: bool,
+    is_log_locked: bool,
 }
 
 impl Opaque for dtt_error_t {
@@ -28,7 +29,12 @@ impl Opaque for dtt_error_t {
 pub(super) fn report(error: *mut *mut dtt_error_t, fault: Fault) {
     if let Ok(out) = handle::Out::new(error, "error") {
         let message = CString::new(fault.message.replace('\0', "\u{FFFD}")).unwrap_or_default();
-        out.give(dtt_error_t { status: fault.status, message, is_written: fault.is_written });
+        out.give(dtt_error_t {
+            status: fault.status,
+            message,
+            is_written: fault.is_written,
+            is_log_locked: fault.is_log_locked,
+        });
     }
 }
 
@@ -53,6 +59,13 @@ pub unsafe extern "C" fn dtt_error_message(error: *const dtt_error_t) -> *const 
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_error_is_written(error: *const dtt_error_t) -> bool {
     handle::borrow(error, "error").is_ok_and(|error| error.is_written)
+}
+
+/// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
+/// join wait for that. False for every other error, and for NULL. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_error_is_log_locked(error: *const dtt_error_t) -> bool {
+    handle::borrow(error, "error").is_ok_and(|error| error.is_log_locked)
 }
 
 /// Frees an error. NULL is fine. Any thread, also in a forked child.

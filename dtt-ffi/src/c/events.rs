@@ -168,7 +168,7 @@ pub unsafe extern "C" fn dtt_events_set_callback(
 /// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_events_close(events: *mut dtt_events_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || Ok(handle::borrow(events, "events")?.0.close(Instant::now() + closing::LIMIT)?))
+    entry(error, || Ok(handle::borrow(events, "events")?.0.close(Instant::now() + closing::CALLBACK_LIMIT)?))
 }
 
 /// Frees the queue, and never waits. No further callback begins. One that has begun may still run when this returns,

@@ -9,11 +9,13 @@ pub(super) struct Fault {
     pub(super) message: String,
     /// See [`dtt_core::Error::is_written`].
     pub(super) is_written: bool,
+    /// See [`dtt_core::Error::is_log_locked`].
+    pub(super) is_log_locked: bool,
 }
 
 impl Fault {
     pub(super) fn new(status: dtt_status_t, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), is_written: false }
+        Self { status, message: message.into(), is_written: false, is_log_locked: false }
     }
 
     pub(super) fn unknown_option(argument: &str, value: i32, choices: &str) -> Self {
@@ -23,7 +25,12 @@ impl Fault {
 
 impl From<dtt_core::Error> for Fault {
     fn from(error: dtt_core::Error) -> Self {
-        Self { status: error.kind().into(), message: error.to_string(), is_written: error.is_written() }
+        Self {
+            status: error.kind().into(),
+            message: error.to_string(),
+            is_written: error.is_written(),
+            is_log_locked: error.is_log_locked(),
+        }
     }
 }
 

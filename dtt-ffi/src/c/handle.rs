@@ -200,7 +200,7 @@ fn null(argument: &str) -> Fault {
 }
 
 /// The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
-/// It may be NULL.
+/// It may be NULL. It is not called for what the library itself closes when the process exits.
 pub type dtt_destructor_t = Option<extern "C" fn(userdata: *mut c_void)>;
 
 /// The `userdata` of a callback, and its destructor.
@@ -226,7 +226,9 @@ impl Userdata {
 
 impl Drop for Userdata {
     fn drop(&mut self) {
-        if let Some(destructor) = self.destructor.take() {
+        if let Some(destructor) = self.destructor.take()
+            && !crate::exit::has_begun()
+        {
             destructor(self.pointer);
         }
     }

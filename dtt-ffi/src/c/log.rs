@@ -73,7 +73,9 @@ fn sink(callback: extern "C" fn(*mut c_void, i32, *const c_char, *const c_char),
     Arc::new(move |level, target, text| {
         let [target, text] =
             [target, &text].map(|text| CString::new(text.replace('\0', "\u{FFFD}")).unwrap_or_default());
-        callback(userdata.pointer(), number(level), target.as_ptr(), text.as_ptr());
+        if !crate::exit::has_begun() {
+            callback(userdata.pointer(), number(level), target.as_ptr(), text.as_ptr());
+        }
     })
 }
 

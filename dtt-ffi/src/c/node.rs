@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, Topic, TopicId, parse};
-use dtt_embed::{Listeners, closing};
+use dtt_embed::{Listeners, fork};
 use zeroize::Zeroizing;
 
 use super::{
@@ -27,7 +27,8 @@ use super::{
 };
 
 /// A node has what topics need: an endpoint, the gossip layer and the DHT. Its topics keep it alive. When the node and
-/// its last topic are freed, it closes in the background.
+/// its last topic are freed, it closes in the background. A process that exits normally waits for that, and closes the
+/// nodes that are still open, except on Windows.
 #[derive(Clone)]
 pub struct dtt_node_t {
     node: Node,
@@ -146,13 +147,11 @@ impl dtt_node_t {
     }
 
     fn close(&self) -> Outcome {
-        let (node, limit) = (self.node.clone(), closing::limit_of(&self.node));
-        let (began, has_log) = (Instant::now(), node.has_open_logs());
-        // After the limit, the engine goes on closing in the background. Peers that were not told notice it by their
-        // own time-outs.
-        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_node(node))?;
-        let quiet = self.listeners.wait_for_all(closing::deadline(has_log, began, limit));
-        closed.transpose()?;
+        fork::check()?;
+        // Peers that were not told in time notice it by their own time-outs.
+        let closed = self.node.begin_close().wait_blocking();
+        let quiet = self.listeners.wait_for_all(Instant::now() + closed.time_left);
+        closed.log?;
         Ok(quiet?)
     }
 

@@ -108,7 +108,9 @@ struct Function {
 impl Answerer for Function {
     fn answer(&self, request: Request, running: Arc<HandlerPermit>) {
         let request = dtt_request_t { request, limit: self.limit, running: Mutex::new(Some(running)) };
-        (self.handler.function)(self.handler.userdata.pointer(), handle::into_pointer(request));
+        if !crate::exit::has_begun() {
+            (self.handler.function)(self.handler.userdata.pointer(), handle::into_pointer(request));
+        }
     }
 }
 

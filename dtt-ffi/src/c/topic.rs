@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::{EndpointAddr, EndpointId, Protocol, Topic, parse};
-use dtt_embed::{Listeners, closing};
+use dtt_embed::{Listeners, fork};
 
 use super::{
     call,
@@ -50,13 +50,13 @@ impl dtt_topic_t {
     }
 
     fn close(&self) -> Outcome {
-        let (topic, limit) = (self.topic.clone(), closing::limit_of_topic(&self.topic));
-        let (began, has_log) = (Instant::now(), topic.has_open_log());
-        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_topic(topic))?;
+        fork::check()?;
+        let closed = self.topic.begin_close().wait_blocking();
         // No further callback may begin, even if closing failed.
-        let quiet = self.listeners.wait_for_topic(&self.topic, closing::deadline(has_log, began, limit));
-        if closed.transpose()? != Some(true) {
-            let limit = limit.as_millis();
+        let quiet = self.listeners.wait_for_topic(&self.topic, Instant::now() + closed.time_left);
+        closed.log?;
+        if !closed.are_peers_told {
+            let limit = self.topic.close_timeout().as_millis();
             let problem = format!("the topic has not closed within {limit} ms; it goes on in the background");
             return Err(Fault::new(DTT_TIMEOUT, problem));
         }

@@ -1,12 +1,9 @@
 //! Runs calls on the library's own threads until they are done or cancelled.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::sync::{Arc, Mutex};
 
-use dtt_core::CancellationToken;
-use dtt_embed::{Owned, Unpoisoned, runtime};
+use dtt_core::{CancellationToken, Closing};
+use dtt_embed::{Owned, Unpoisoned, closing::CALLBACK_LIMIT, runtime};
 
 use super::error::RawError;
 
@@ -41,10 +38,15 @@ where
     RawError: From<E>,
 {
     let call = async move {
-        match cancel {
+        let result = match cancel {
             None => Some(call.await),
             Some(cancel) => cancel.token.run_until_cancelled(call).await,
+        };
+        if crate::exit::has_begun() {
+            // The end of this task would wake the caller, and a virtual machine that has ended blocks the thread that calls it.
+            std::future::pending::<()>().await;
         }
+        result
     };
     match runtime::call(call)?.await {
         Ok(Some(result)) => Ok(result?),
@@ -61,23 +63,23 @@ pub(super) async fn run_always<T: Send + 'static>(
     run(cancel, async move { Ok::<T, RawError>(call.await) }).await
 }
 
-/// Like [`run_always`], for closing, which goes on to its end even if its caller stops waiting. `close` has its own limit. The caller
-/// waits no longer than `limit` for `release`, which runs beside it.
+/// Like [`run`], for closing, which goes on to its end even if its caller stops waiting. `closing` is `None` for an object that is
+/// released already. `release` has the time that closing has left.
 pub(super) async fn finish_closing(
     cancel: Option<Arc<RawCancel>>,
-    close: Option<BoxFuture<dtt_core::Result<bool>>>,
-    limit: Duration,
+    closing: Option<Closing>,
     release: BoxFuture<()>,
 ) -> Outcome {
-    let close = async {
-        match close {
-            Some(close) => close.await.map(drop),
-            None => Ok(()),
-        }
+    let finish = async move {
+        let closed = match closing {
+            Some(closing) => Some(closing.wait().await),
+            None => None,
+        };
+        let time_left = closed.as_ref().map_or(CALLBACK_LIMIT, |closed| closed.time_left);
+        let _ = tokio::time::timeout(time_left, tokio::spawn(release)).await;
+        closed.map_or(Ok(()), |closed| closed.log)
     };
-    let release = async move { tokio::time::timeout(limit, tokio::spawn(release)).await };
-    // It begins at once, so even a caller that is cancelled already closes the object. `close` is polled first, and finds it open.
-    let call = runtime::handle()?.spawn(async move { tokio::join!(close, release).0 });
+    let call = runtime::handle()?.spawn(finish);
     run(cancel, async move { call.await.unwrap_or(Ok(())) }).await
 }
 

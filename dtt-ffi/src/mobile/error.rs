@@ -90,6 +90,8 @@ pub enum RawError {
         number: u16,
         /// Whether a write of a value has happened although it has timed out.
         is_written: bool,
+        /// Whether another process has the log open.
+        is_log_locked: bool,
     },
     /// A member did not answer a request.
     #[error("{reason}")]
@@ -106,7 +108,7 @@ pub enum RawError {
 
 impl RawError {
     fn failed(kind: Kind, reason: String) -> Self {
-        Self::Failed { kind: kind.into(), reason, number: kind.code(), is_written: false }
+        Self::Failed { kind: kind.into(), reason, number: kind.code(), is_written: false, is_log_locked: false }
     }
 
     pub(super) fn internal(reason: impl Into<String>) -> Self {
@@ -132,6 +134,13 @@ fn camel(argument: &str) -> String {
 impl From<dtt_core::Error> for RawError {
     fn from(error: dtt_core::Error) -> Self {
         match error {
+            _ if error.is_log_locked() => Self::Failed {
+                kind: error.kind().into(),
+                reason: error.to_string(),
+                number: error.kind().code(),
+                is_written: false,
+                is_log_locked: true,
+            },
             Error::InvalidArgument { argument, problem } => Self::argument(argument, problem),
             // The name of a function, for example.
             Error::Timeout { what, .. } => {
@@ -144,6 +153,7 @@ impl From<dtt_core::Error> for RawError {
                     reason: other.to_string(),
                     number: other.kind().code(),
                     is_written: other.is_written(),
+                    is_log_locked: false,
                 },
             },
         }

@@ -375,6 +375,10 @@ pub struct LogConfig {
     /// authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
+    /// How long a join waits for another process that has the log open, such as the worker that this one replaces.
+    /// Default: 0s.
+    #[uniffi(default = None)]
+    pub lock_wait: Option<Millis>,
 }
 
 impl Record for LogConfig {
@@ -382,11 +386,17 @@ impl Record for LogConfig {
         set(options, "log.path", &self.path)?;
         set(options, "log.keep", &self.keep)?;
         set(options, "log.size", &self.size)?;
+        set(options, "log.lock_wait", &self.lock_wait)?;
         Ok(())
     }
 
     fn of(options: &Options) -> Self {
-        Self { path: get(options, "log.path"), keep: get(options, "log.keep"), size: get(options, "log.size") }
+        Self {
+            path: get(options, "log.path"),
+            keep: get(options, "log.keep"),
+            size: get(options, "log.size"),
+            lock_wait: get(options, "log.lock_wait"),
+        }
     }
 }
 

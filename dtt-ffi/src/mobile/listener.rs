@@ -51,12 +51,18 @@ struct Ear(Arc<dyn EventListener>);
 
 impl Listener for Ear {
     fn call(&mut self, next: dtt_core::Event) {
-        if let Some(event) = event(next) {
+        if let Some(event) = event(next)
+            && !crate::exit::has_begun()
+        {
             warn(self.0.on_event(event));
         }
     }
 
     fn end(self) {
+        if crate::exit::has_begun() {
+            // Dropping it would call the program too.
+            return std::mem::forget(self);
+        }
         warn(self.0.on_end());
     }
 }

@@ -44,7 +44,9 @@ pub fn set_log_listener(level: LogLevel, listener: Option<Arc<dyn LogListener>>)
     log::set(listener.map(|listener| {
         let sink = move |level, target: &str, text| {
             // If the log fails, there is no place to report it.
-            let _ = listener.on_line(LogLevel::of(level), target.to_owned(), text);
+            if !crate::exit::has_begun() {
+                let _ = listener.on_line(LogLevel::of(level), target.to_owned(), text);
+            }
         };
         (level as usize, Arc::new(sink) as log::Sink)
     }));

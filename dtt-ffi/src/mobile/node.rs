@@ -6,11 +6,10 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Waker},
-    time::Duration,
 };
 
 use dtt_core::{JoinOptions, Node, Topic, wire::v2::TopicKeys};
-use dtt_embed::{Unpoisoned, closing, runtime};
+use dtt_embed::{Unpoisoned, runtime};
 
 use super::{
     call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
@@ -38,8 +37,6 @@ pub struct PeerPath {
 pub struct RawNode {
     id: NodeId,
     node: Held<Node>,
-    /// How long a call that closes it waits.
-    limit: Duration,
     topics: Mutex<Vec<Weak<RawTopic>>>,
     /// A second close waits for the first one by this.
     turn: tokio::sync::Mutex<()>,
@@ -55,7 +52,6 @@ impl RawNode {
         let node = run(cancel, async move { Ok::<_, RawError>(Node::spawn(config.build()?).await?) }).await?;
         Ok(Self {
             id: node.id().into(),
-            limit: closing::limit_of(&node),
             node: Held::new("the node", node),
             topics: Mutex::default(),
             turn: Default::default(),
@@ -172,13 +168,16 @@ impl RawNode {
     /// stops waiting. It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         self.closed.store(true, Ordering::SeqCst);
-        let close = self.node.get().ok().map(|node| Box::pin(closing::close_node(node)) as _);
-        finish_closing(cancel, close, self.limit, Box::pin(self.release())).await
+        let closing = self.node.get().ok().map(|node| node.begin_close());
+        finish_closing(cancel, closing, Box::pin(self.release())).await
     }
 
     /// Closes the node in the background.
     pub fn begin_close(self: Arc<Self>) {
         self.closed.store(true, Ordering::SeqCst);
+        if let Ok(node) = self.node.get() {
+            node.begin_close();
+        }
         if let Ok(runtime) = runtime::handle() {
             runtime.spawn(self.release());
         }

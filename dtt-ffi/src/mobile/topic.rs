@@ -246,13 +246,16 @@ impl RawTopic {
     /// Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
     /// stops waiting. It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        let limit = self.topic.get().map_or(closing::LIMIT, |topic| closing::limit_of_topic(&topic));
-        let close = self.topic.get().ok().map(|topic| Box::pin(closing::close_topic(topic)) as _);
-        finish_closing(cancel, close, limit, Box::pin(async move { self.release().await })).await
+        let closing = self.topic.get().ok().map(|topic| topic.begin_close());
+        finish_closing(cancel, closing, Box::pin(async move { self.release().await })).await
     }
 
     /// Closes the topic in the background.
     pub fn begin_close(self: Arc<Self>) {
+        // Before the call returns, so that the next join does not get this topic.
+        if let Ok(topic) = self.topic.get() {
+            topic.begin_close();
+        }
         if let Ok(runtime) = runtime::handle() {
             runtime.spawn(async move { self.release().await });
         }

@@ -76,6 +76,7 @@ ANSWERS = {
     "dtt_topic_state": "{} == DTT_STATE_CLOSED",
     "dtt_topic_max_message_size": "{} == 0",
     "dtt_topic_protocol": "{} == 0",
+    "dtt_error_is_log_locked": "!{}",
     "dtt_error_is_written": "!{}",
     "dtt_event_is_neighbors_only": "!{}",
     "dtt_value_is_replayed": "!{}",

@@ -68,6 +68,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.log_path("/tmp/dtt").get("log.path") == "/tmp/dtt");
     CHECK(config.log_keep(7777ms).get("log.keep") == "7777ms");
     CHECK(config.log_size(777).get("log.size") == "777");
+    CHECK(config.log_lock_wait(7777ms).get("log.lock_wait") == "7777ms");
     CHECK(config.timeouts_join_peer_timeout(7777ms).get("timeouts.join_peer_timeout") == "7777ms");
     CHECK(config.timeouts_broadcast_timeout(7777ms).get("timeouts.broadcast_timeout") == "7777ms");
     CHECK(config.timeouts_broadcast_neighbors_timeout(7777ms).get("timeouts.broadcast_neighbors_timeout") == "7777ms");

@@ -49,7 +49,7 @@ def join(
         # A log that is damaged or in use is no wrong use of the command.
         if str(error).startswith("log.path: "):
             problem = f"the log {str(error).removeprefix('log.path: ')}"
-            if not problem.endswith("another process uses it"):
+            if not isinstance(error, dtt.LogLockedError):
                 raise OSError(problem) from None
             raise _outbox.LogInUse(problem + _holder_of(options.get("log") or node.config.topics.log.path)) from None
         raise

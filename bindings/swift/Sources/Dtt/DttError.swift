@@ -9,6 +9,8 @@ public protocol DttFailure: Error {
     var message: String { get }
     /// Whether a write of a value has happened although it has timed out. Only the confirmation of its `stores` is missing then.
     var isWritten: Bool { get }
+    /// Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that.
+    var isLogLocked: Bool { get }
 }
 
 /// A call of this library failed, for a reason that is no ``RequestFailure``.
@@ -20,6 +22,7 @@ public struct DttError: DttFailure, LocalizedError, CustomStringConvertible, Has
     /// The number of ``kind``, or 109 if ``isSystem``. It is the same in every language.
     public let code: Int
     public let isWritten: Bool
+    public let isLogLocked: Bool
 
     /// Whether the disk has refused a read or a write, or the system has no thread left. The ``kind`` is `bind` then, as for a socket.
     public var isSystem: Bool { code == 109 }
@@ -37,6 +40,7 @@ public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible,
     /// The number of ``failure``, the same in every language.
     public var code: Int { Int(failure.rawValue) }
     public var isWritten: Bool { false }
+    public var isLogLocked: Bool { false }
     public var errorDescription: String? { message }
     public var description: String { "RequestError(\(failure)): \(message)" }
 }
@@ -69,14 +73,14 @@ func native<T: Sendable>(
 
 private func readable(_ error: any Error) -> any Error {
     switch error as? RawError {
-    case .Failed(let kind, let reason, let number, let isWritten):
-        DttError(kind: kind, message: reason, code: Int(number), isWritten: isWritten)
+    case .Failed(let kind, let reason, let number, let isWritten, let isLogLocked):
+        DttError(kind: kind, message: reason, code: Int(number), isWritten: isWritten, isLogLocked: isLogLocked)
     case .NotAnswered(let failure, let reason): RequestError(failure: failure, message: reason)
     case .Cancelled: CancellationError()
     // A panic, as the generated code reports it.
     case nil:
         DttError(
             kind: .internal, message: "the library panicked: \(error.localizedDescription)", code: Int(ErrorKind.internal.rawValue),
-            isWritten: false)
+            isWritten: false, isLogLocked: false)
     }
 }

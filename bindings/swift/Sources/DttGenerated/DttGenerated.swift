@@ -5516,6 +5516,11 @@ public struct LogConfig: Equatable, Hashable {
      * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
      */
     public var size: UInt32?
+    /**
+     * How long a join waits for another process that has the log open, such as the worker that this one replaces.
+     * Default: 0s.
+     */
+    public var lockWait: Millis?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5531,10 +5536,15 @@ public struct LogConfig: Equatable, Hashable {
         /**
          * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
          * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
-         */size: UInt32? = nil) {
+         */size: UInt32? = nil,
+        /**
+         * How long a join waits for another process that has the log open, such as the worker that this one replaces.
+         * Default: 0s.
+         */lockWait: Millis? = nil) {
         self.path = path
         self.keep = keep
         self.size = size
+        self.lockWait = lockWait
     }
 
 
@@ -5555,7 +5565,8 @@ public struct FfiConverterTypeLogConfig: FfiConverterRustBuffer {
             try LogConfig(
                 path: FfiConverterOptionString.read(from: &buf),
                 keep: FfiConverterOptionTypeMillis.read(from: &buf),
-                size: FfiConverterOptionUInt32.read(from: &buf)
+                size: FfiConverterOptionUInt32.read(from: &buf),
+                lockWait: FfiConverterOptionTypeMillis.read(from: &buf)
         )
     }
 
@@ -5563,6 +5574,7 @@ public struct FfiConverterTypeLogConfig: FfiConverterRustBuffer {
         FfiConverterOptionString.write(value.path, into: &buf)
         FfiConverterOptionTypeMillis.write(value.keep, into: &buf)
         FfiConverterOptionUInt32.write(value.size, into: &buf)
+        FfiConverterOptionTypeMillis.write(value.lockWait, into: &buf)
     }
 }
 
@@ -9438,7 +9450,10 @@ enum RawError: Swift.Error, Equatable, Hashable {
          */number: UInt16,
         /**
          * Whether a write of a value has happened although it has timed out.
-         */isWritten: Bool
+         */isWritten: Bool,
+        /**
+         * Whether another process has the log open.
+         */isLogLocked: Bool
     )
     /**
      * A member did not answer a request.
@@ -9484,7 +9499,8 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
             kind: try FfiConverterTypeErrorKind.read(from: &buf),
             reason: try FfiConverterString.read(from: &buf),
             number: try FfiConverterUInt16.read(from: &buf),
-            isWritten: try FfiConverterBool.read(from: &buf)
+            isWritten: try FfiConverterBool.read(from: &buf),
+            isLogLocked: try FfiConverterBool.read(from: &buf)
             )
         case 2: return .NotAnswered(
             failure: try FfiConverterTypeRequestFailure.read(from: &buf),
@@ -9503,12 +9519,13 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
 
 
 
-        case let .Failed(kind,reason,number,isWritten):
+        case let .Failed(kind,reason,number,isWritten,isLogLocked):
             writeInt(&buf, Int32(1))
             FfiConverterTypeErrorKind.write(kind, into: &buf)
             FfiConverterString.write(reason, into: &buf)
             FfiConverterUInt16.write(number, into: &buf)
             FfiConverterBool.write(isWritten, into: &buf)
+            FfiConverterBool.write(isLogLocked, into: &buf)
 
 
         case let .NotAnswered(failure,reason):

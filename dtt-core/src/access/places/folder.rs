@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    fs::{DirBuilder, File, TryLockError},
+    fs::{DirBuilder, TryLockError},
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
@@ -14,6 +14,7 @@ use super::{Pending, Place, blocking, manifest_name, shared_name};
 use crate::{
     access::{record::Record, timers},
     base::{
+        files::LockFile,
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
@@ -131,11 +132,8 @@ impl Folder {
                 let (this, work) = (self.clone(), work.clone());
                 let attempt = blocking(move || {
                     let _in_use = IN_USE.lock().unpoisoned();
-                    let lock = lock(&this.path)?;
-                    let result = work(&this);
-                    // A child process may share the file. If unlocking fails, the lock ends with the last descriptor.
-                    let _ = lock.map(|file| file.unlock());
-                    result
+                    let _lock = lock(&this.path)?;
+                    work(&this)
                 });
                 match attempt.await {
                     Err(error) if error.kind() == ErrorKind::WouldBlock && Instant::now() < deadline => {}
@@ -148,7 +146,7 @@ impl Folder {
 }
 
 /// Makes the folder, and locks it. `None` if the file system has no locks, or cannot be written.
-fn lock(folder: &Path) -> io::Result<Option<File>> {
+fn lock(folder: &Path) -> io::Result<Option<LockFile>> {
     // Simulated work on a disk is atomic.
     #[cfg(feature = "simulation")]
     if crate::base::task::simulated().is_some() {
@@ -157,10 +155,10 @@ fn lock(folder: &Path) -> io::Result<Option<File>> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    let open = || File::options().write(true).create(true).truncate(false).open(folder.join("access.lock"));
-    let Ok(file) = builder.recursive(true).create(folder).and_then(|()| open()) else { return Ok(None) };
-    match file.try_lock() {
-        Ok(()) => Ok(Some(file)),
+    let open = || LockFile::open(&folder.join("access.lock"));
+    let Ok(lock) = builder.recursive(true).create(folder).and_then(|()| open()) else { return Ok(None) };
+    match lock.file.try_lock() {
+        Ok(()) => Ok(Some(lock)),
         Err(TryLockError::WouldBlock) => Err(io::Error::new(ErrorKind::WouldBlock, "another process keeps it locked")),
         Err(TryLockError::Error(_)) => Ok(None),
     }

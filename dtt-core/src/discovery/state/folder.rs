@@ -12,6 +12,7 @@ use std::{
     time::SystemTime,
 };
 
+use crate::base::files::{self, LockFile};
 use crate::base::sync::Unpoisoned;
 
 /// No file of ours is larger.
@@ -28,10 +29,18 @@ pub(crate) struct Folder {
 /// Whether this process may write.
 #[derive(Debug)]
 enum Lock {
-    Held(File),
+    Held {
+        _lock: LockFile,
+    },
     /// Another process uses the folder, or it cannot be written. That may change.
     NotYet,
     Closed,
+}
+
+impl Lock {
+    fn held(lock: LockFile) -> Self {
+        Self::Held { _lock: lock }
+    }
 }
 
 impl Folder {
@@ -43,7 +52,7 @@ impl Folder {
             let path = path.display();
             tracing::warn!(target: "dtt::node", "state_dir: {path}: {problem}; until that ends, the node remembers nothing new");
         }
-        Self { path: path.to_owned(), lock: locked.map_or(Lock::NotYet, Lock::Held).into(), has_warned }
+        Self { path: path.to_owned(), lock: locked.map_or(Lock::NotYet, Lock::held).into(), has_warned }
     }
 
     /// Whether this process may write now.
@@ -55,9 +64,9 @@ impl Folder {
     fn hold(&self) -> Option<MutexGuard<'_, Lock>> {
         let mut held = self.lock.lock().unpoisoned();
         if matches!(*held, Lock::NotYet) {
-            *held = lock(&self.path).map_or(Lock::NotYet, Lock::Held);
+            *held = lock(&self.path).map_or(Lock::NotYet, Lock::held);
         }
-        matches!(*held, Lock::Held(_)).then_some(held)
+        matches!(*held, Lock::Held { .. }).then_some(held)
     }
 
     /// A file's content. `None` if there is no such file, or if it cannot be read.
@@ -82,7 +91,7 @@ impl Folder {
         let unfinished = self.path.join("unfinished");
         let written = File::create(&unfinished).and_then(|mut file| {
             file.write_all(content)?;
-            file.sync_data()
+            files::flush(&file)
         });
         // The file is closed by now. Windows does not rename every file that is open.
         let written = written.and_then(|()| fs::rename(&unfinished, self.path.join(name)));
@@ -91,18 +100,14 @@ impl Folder {
 
     /// Lets another node use the folder.
     pub(crate) fn close(&self) {
-        let lock = std::mem::replace(&mut *self.lock.lock().unpoisoned(), Lock::Closed);
-        if let Lock::Held(file) = lock {
-            // A child process may share the file. If unlocking fails, the lock ends with the last descriptor.
-            let _ = file.unlock();
-        }
+        *self.lock.lock().unpoisoned() = Lock::Closed;
     }
 
     /// Undoes [`Folder::close`].
     pub(crate) fn reopen(&self) {
         let mut held = self.lock.lock().unpoisoned();
         if matches!(*held, Lock::Closed) {
-            *held = lock(&self.path).map_or(Lock::NotYet, Lock::Held);
+            *held = lock(&self.path).map_or(Lock::NotYet, Lock::held);
         }
     }
 
@@ -141,14 +146,12 @@ impl Drop for Folder {
 }
 
 /// The file that shows to others that the folder is in use.
-fn lock(path: &Path) -> Result<File, String> {
-    // It is not truncated: on Windows, what is locked may refuse that.
-    let open = || File::options().write(true).create(true).truncate(false).open(path.join("lock"));
-    let create = || fs::create_dir_all(path).and_then(|()| open());
-    let file = create().map_err(|error| error.to_string())?;
-    match file.try_lock() {
+fn lock(path: &Path) -> Result<LockFile, String> {
+    let create = || fs::create_dir_all(path).and_then(|()| LockFile::open(&path.join("lock")));
+    let lock = create().map_err(|error| error.to_string())?;
+    match lock.file.try_lock() {
         Err(TryLockError::WouldBlock) => Err("another node uses it".to_owned()),
         // Some file systems know no locks.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(lock),
     }
 }

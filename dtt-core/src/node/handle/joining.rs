@@ -10,13 +10,13 @@ use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
-        time::timeout,
+        time::{Instant, sleep, timeout},
     },
     config::{DhtConfig, Protocol, TopicConfig},
     dht::Dht,
     discovery::{Context, KnownPeers},
-    node::{join_options::JoinOptions, platform, stretch::stretch},
-    topic::{NodeServices, Parts, Topic, Version, WeakTopic},
+    node::{join_options::JoinOptions, platform, stretch::stretch, timers},
+    topic::{Closer, NodeServices, Parts, Topic, Version, WeakTopic},
     wire::{
         TopicId, TopicKeys,
         v2::{self, Ticket},
@@ -96,7 +96,15 @@ impl Node {
         config: TopicConfig,
         options: JoinOptions,
     ) -> Result<Topic> {
-        let topic = self.open(keys, name, config, &options).await?;
+        let deadline = Instant::now() + config.log().lock_wait();
+        let topic = loop {
+            match self.open(keys.clone(), name.clone(), config.clone(), &options).await {
+                Err(error) if error.is_log_locked() && Instant::now() < deadline => {
+                    sleep(timers::LOCK_POLL_INTERVAL).await
+                }
+                opened => break opened?,
+            }
+        };
         options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
         options.status.map(|status| topic.set_status(status)).transpose()?;
         options.handler.map(|handler| topic.serve(handler)).transpose()?;
@@ -126,15 +134,8 @@ impl Node {
         let inner = &self.inner;
         let mut access_sources = options.access.clone();
         access_sources.folders.extend(inner.config.state_dir().clone());
-        let closing = {
-            let topics = inner.topics.lock().await;
-            let mut same = topics.get(keys.topic_id()).into_iter().flatten().filter_map(WeakTopic::upgrade);
-            same.find(|topic| topic.is_closing() && topic.keys().same(&*keys))
-        };
-        if let Some(closing) = closing {
-            // Its log may still be written.
-            let _ = timeout(inner.config.close_timeout(), closing.closed()).await;
-        }
+        // A rotation of the application may block the topic that closes. Its log is awaited without a limit when it is opened.
+        let _ = timeout(inner.config.close_timeout(), inner.closer.topic_closed(keys.topic_id())).await;
         // Held while the topic opens, so that two calls for one topic open it once.
         let mut topics = inner.topics.lock().await;
         topics.values_mut().for_each(|list| list.retain(|topic| topic.upgrade().is_some()));
@@ -174,6 +175,10 @@ impl Node {
             has_accents: options.has_accents,
         };
         let parts = inner.span.in_scope(|| Parts::new(context, inner.token.child_token()))?;
+        let (closer, progress) = Closer::new(&parts);
+        if !inner.closer.add(closer.clone()) {
+            return Err(Error::Closed("the node"));
+        }
         let earlier_session = inner.sessions.lock().unpoisoned().get(&topic_id).copied();
         let services = NodeServices {
             gossip: inner.gossip.clone(),
@@ -184,8 +189,7 @@ impl Node {
             is_outbox: options.is_outbox,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
-        let open_log = Some(inner.open_logs.subscribe());
-        let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone(), open_log);
+        let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone(), (closer, progress));
         if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }
@@ -196,7 +200,7 @@ impl Node {
 
     /// The options of a topic that is joined with these.
     fn topic_config(&self, options: &JoinOptions) -> Result<TopicConfig> {
-        if self.inner.token.is_cancelled() {
+        if self.is_closed() {
             return Err(Error::Closed("the node"));
         }
         options.options.check_topic()?;

@@ -16,9 +16,13 @@ use tracing::Instrument;
 
 use super::{Inner, Topic};
 use crate::{
-    base::{task, time::sleep},
+    base::{
+        task::{self, Spawner},
+        time::sleep,
+    },
     events::Keep,
     topic::{
+        closer::{Closer, Progress},
         driver::Driver,
         parts::Parts,
         timers,
@@ -27,44 +31,66 @@ use crate::{
 };
 
 impl Topic {
-    /// `name` is for people, in the topic's tickets. The topic keeps `keep` alive. It drops `open_log` when it has no open log.
+    /// `name` is for people, in the topic's tickets. The topic keeps `keep` alive.
     pub(crate) fn start(
         parts: Parts,
         stack: Stack,
         name: Option<String>,
         close_timeout: Duration,
         keep: Keep,
-        open_log: Option<watch::Receiver<()>>,
+        (closer, progress): (Closer, watch::Sender<Progress>),
     ) -> Self {
         static NEXT_INSTANCE: AtomicU64 = AtomicU64::new(0);
         let Stack { sender, events, outbound, inbound } = stack;
         parts.membership.open(sender);
-        let (closes, span, token) =
-            (CloseOnDrop(parts.clone(), outbound.clone()), parts.span.clone(), parts.token.clone());
+        let closes = CloseOnDrop { parts: parts.clone(), outbound: outbound.clone(), _progress: progress.clone() };
+        let span = parts.span.clone();
+        let token = parts.token.clone();
+        let requested = closer.requested.clone();
         let driver = Box::new(Driver::new(parts.clone(), events, inbound));
         let instance = NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed);
-        let topic = Self::new_handle(Arc::new(Inner { parts, outbound, instance, name, close_timeout, _keep: keep }));
-        let log = topic.own_log().cloned().map(|log| (log, open_log));
+        let topic = Self::new_handle(Arc::new(Inner {
+            parts,
+            outbound: outbound.clone(),
+            instance,
+            name,
+            close_timeout,
+            closer,
+            runtime: Spawner::current(),
+            _keep: keep.clone(),
+        }));
+        let log = topic.own_log().cloned();
         let access = topic.inner.outbound.features().and_then(|it| Some(it.access.as_ref()?.state.clone()));
         let (is_running, stopped) = oneshot::channel::<()>();
         // A task of its own, since a rotation of the application may block the driver, and `close` waits for the log without a limit.
-        let close_storage = async move {
-            let is_blocked = token.cancelled().then(|()| sleep(timers::DRIVER_STOP_TIMEOUT));
-            select(stopped, pin!(is_blocked)).await;
+        let close = async move {
+            requested.cancelled().await;
+            if let Some(log) = &log {
+                log.announce_closing();
+            }
+            token.run_until_cancelled(outbound.drain(close_timeout)).await;
+            token.cancel();
+            // The node had to stay for the drain, also if the program has dropped all handles.
+            drop(keep);
+            progress.send_modify(|progress| progress.is_drained = true);
+            select(stopped, pin!(sleep(timers::DRIVER_STOP_TIMEOUT))).await;
             if let Some(access) = access {
                 access.close().await;
             }
-            if let Some((log, _open_log)) = log {
-                log.close().await;
-            }
+            let result = match log {
+                Some(log) => log.close().await,
+                None => Ok(()),
+            };
+            progress.send_modify(|progress| progress.log = Some(result));
         };
-        let storage_closed = task::spawn(close_storage.instrument(span.clone()));
+        let storage_closed = task::spawn(close.instrument(span.clone()));
         let run = async move {
-            let _closes = closes;
+            let closes = closes;
             // A rotation that the application provides may panic. Then this topic closes, and nothing else does.
             if AssertUnwindSafe(driver.run()).catch_unwind().await.is_err() {
                 tracing::error!(target: "dtt::topic", "the topic's task panicked; the topic is closed");
             }
+            closes.parts.token.cancel();
             drop(is_running);
             let _ = storage_closed.await;
         };
@@ -74,13 +100,18 @@ impl Topic {
 }
 
 /// Closes the topic however its task ends, also when its runtime shuts down. Otherwise callers could wait forever.
-struct CloseOnDrop(Parts, Arc<dyn Outbound>);
+struct CloseOnDrop {
+    parts: Parts,
+    outbound: Arc<dyn Outbound>,
+    /// Dropping it ends the wait of whoever closes the topic.
+    _progress: watch::Sender<Progress>,
+}
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        // First, since closing the subscribers ends the wait of whoever closes the topic.
-        self.1.close();
-        self.0.subscribers.close();
-        self.0.discovery.context.nearby.iter().for_each(|nearby| nearby.close());
+        // First, since closing the subscribers ends the waits of their readers.
+        self.outbound.close();
+        self.parts.subscribers.close();
+        self.parts.discovery.context.nearby.iter().for_each(|nearby| nearby.close());
     }
 }

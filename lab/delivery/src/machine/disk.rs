@@ -35,6 +35,10 @@ pub(crate) struct Disk {
     /// Such a disk needs room to overwrite a page, too.
     pub(crate) is_copy_on_write: bool,
     pub(crate) is_slow: bool,
+    /// Like SMB on macOS, it refuses a full flush, and has only a plain `fsync`.
+    pub(crate) lacks_full_flush: bool,
+    /// Like FAT on macOS, it gives all empty files one inode number, and a file its own at the first write.
+    pub(crate) renumbers_empty_files: bool,
     /// Bytes of the pages that were written to.
     pub(crate) written: usize,
     /// This process is killed in the middle of a change to a file, after so many others.
@@ -73,6 +77,13 @@ impl Disk {
             Name::File(inode) => Some(*inode),
             Name::SymbolicLink(target) => self.inode(target),
         }
+    }
+
+    /// The inode number that a process sees.
+    pub(super) fn identity(&self, path: &Path) -> Option<u128> {
+        let inode = self.inode(path)?;
+        let is_unnumbered = self.renumbers_empty_files && self.files[inode].cached.is_empty();
+        Some(if is_unnumbered { 0 } else { inode as u128 + 1 })
     }
 
     pub(super) fn find_or_create(&mut self, path: &Path) -> Inode {

@@ -30,6 +30,12 @@ impl Handle {
         Self { disk: disk.clone(), inode }
     }
 
+    pub(super) fn fsync(&self) -> Result<(), BackendError> {
+        self.survive(|_| ())?;
+        lock(&self.disk).sync(self.inode);
+        Ok(())
+    }
+
     /// Counts a change toward [`Disk::crash`]. If that is due, only `torn` is done.
     fn survive(&self, torn: impl FnOnce(&mut File)) -> Result<(), BackendError> {
         let disk = &mut *lock(&self.disk);
@@ -68,9 +74,10 @@ impl StorageBackend for Handle {
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        self.survive(|_| ())?;
-        lock(&self.disk).sync(self.inode);
-        Ok(())
+        if lock(&self.disk).lacks_full_flush {
+            return Err(io::Error::from(io::ErrorKind::Unsupported).into());
+        }
+        self.fsync()
     }
 
     /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.

@@ -215,12 +215,20 @@ impl Host for Process {
         Ok(Box::new(Handle::open(&self.disk, path)))
     }
 
+    fn fsync(&self, path: &Path) -> io::Result<()> {
+        let exists = lock(&self.disk).inode(path).is_some();
+        if exists {
+            Handle::open(&self.disk, path).fsync()?;
+        }
+        Ok(())
+    }
+
     fn remove(&self, path: &Path) {
         lock(&self.disk).unlink(path);
     }
 
     fn identity(&self, path: &Path) -> Option<u128> {
-        lock(&self.disk).inode(path).map(|inode| inode as u128 + 1)
+        lock(&self.disk).identity(path)
     }
 
     fn canonical(&self, path: &Path) -> PathBuf {

@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use dtt_core::simulation::pages::Commit;
 use rand::{Rng, random_range, seq::IteratorRandom};
 use redb::{
     BackendError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableHandle,
@@ -20,8 +21,7 @@ const SECTOR: usize = 512;
 /// A page begins with its kind and its offsets. In a small one, the keys follow within so many bytes.
 const PAGE_HEAD: usize = 128;
 
-/// Damages one page that is in use. Returns false if the file has none. files.md says that a wrong bit in "redb's lists of freed pages
-/// can abort the process", so it spares those.
+/// Damages one page that is in use, by the log's tables or by redb's own. Returns false if the file has none.
 pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> bool {
     let Some(mut bytes) = disk.read(path).map(<[u8]>::to_vec) else { return false };
     let pages = Layout::of(&bytes).pages.into_iter().filter(|(start, length)| start + length <= bytes.len());
@@ -64,7 +64,14 @@ impl Layout {
     fn of(file: &[u8]) -> Self {
         let layout = Arc::default();
         let _ = catch_unwind(AssertUnwindSafe(|| Self::read_all(file, &layout)));
-        std::mem::take(&mut *lock(&layout))
+        let mut layout: Self = std::mem::take(&mut *lock(&layout));
+        // redb reads its lists of freed pages only to commit.
+        if let Ok(Some(commit)) = Commit::read(file) {
+            for page in commit.walk_system_tables().expect("memory can be read").pages {
+                layout.pages.insert(page.start as usize, (page.end - page.start) as usize);
+            }
+        }
+        layout
     }
 
     fn read_all(file: &[u8], layout: &Arc<Mutex<Self>>) -> Result<(), redb::Error> {

@@ -5,10 +5,12 @@ mod access;
 mod answers;
 mod backpressure;
 mod balancing;
+mod closing;
 mod cost;
 mod durability;
 #[path = "../../src/entropy.rs"]
 mod entropy;
+mod file_systems;
 mod fleet;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]

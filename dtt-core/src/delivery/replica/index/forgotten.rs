@@ -1,4 +1,4 @@
-//! The messages that the log may have had and forgotten: see `store/forgetting.rs`. They are not requested for the log. Its readers get
+//! The messages that the log may have had and forgotten: see `store/memory/forgetting.rs`. They are not requested for the log. Its readers get
 //! `Lagged` in their place, since a report must not name a message that they have had.
 
 use super::Index;

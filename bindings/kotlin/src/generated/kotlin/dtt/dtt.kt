@@ -9340,6 +9340,12 @@ data class LogConfig (
      * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
      */
     val `size`: kotlin.UInt? = null
+    ,
+    /**
+     * How long a join waits for another process that has the log open, such as the worker that this one replaces.
+     * Default: 0s.
+     */
+    val `lockWait`: Millis? = null
 
 ){
 
@@ -9349,6 +9355,7 @@ data class LogConfig (
 
     @SinceKotlin("99.0") @JvmName("getKeep") fun getKeepForJava(): java.time.Duration? = keep?.toJavaDuration()
     @SinceKotlin("99.0") @JvmName("getSize") fun getSizeForJava(): Long? = size?.toLong()
+    @SinceKotlin("99.0") @JvmName("getLockWait") fun getLockWaitForJava(): java.time.Duration? = lockWait?.toJavaDuration()
     /** A builder that begins with these options. */
     fun toBuilder(): Builder = Builder(this)
 
@@ -9360,6 +9367,8 @@ data class LogConfig (
         fun keep(value: java.time.Duration): Builder = apply { record = record.copy(keep = value.toKotlinDuration()) }
         /** See [LogConfig.size]. */
         fun size(value: Long): Builder = apply { record = record.copy(size = value.toUInt("size")) }
+        /** See [LogConfig.lockWait]. */
+        fun lockWait(value: java.time.Duration): Builder = apply { record = record.copy(lockWait = value.toKotlinDuration()) }
 
         /** The options. */
         fun build(): LogConfig = record
@@ -9380,19 +9389,22 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalString.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalUInt.read(buf),
+            FfiConverterOptionalTypeMillis.read(buf),
         )
     }
 
     override fun allocationSize(value: LogConfig) = (
             FfiConverterOptionalString.allocationSize(value.`path`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`keep`) +
-            FfiConverterOptionalUInt.allocationSize(value.`size`)
+            FfiConverterOptionalUInt.allocationSize(value.`size`) +
+            FfiConverterOptionalTypeMillis.allocationSize(value.`lockWait`)
     )
 
     override fun write(value: LogConfig, buf: ByteBuffer) {
             FfiConverterOptionalString.write(value.`path`, buf)
             FfiConverterOptionalTypeMillis.write(value.`keep`, buf)
             FfiConverterOptionalUInt.write(value.`size`, buf)
+            FfiConverterOptionalTypeMillis.write(value.`lockWait`, buf)
     }
 }
 
@@ -12618,10 +12630,15 @@ sealed class RawException: kotlin.Exception() {
         /**
          * Whether a write of a value has happened although it has timed out.
          */
-        val `isWritten`: kotlin.Boolean
+        val `isWritten`: kotlin.Boolean,
+
+        /**
+         * Whether another process has the log open.
+         */
+        val `isLogLocked`: kotlin.Boolean
         ) : RawException() {
         override val message
-            get() = "kind=${ `kind` }, reason=${ `reason` }, number=${ `number` }, isWritten=${ `isWritten` }"
+            get() = "kind=${ `kind` }, reason=${ `reason` }, number=${ `number` }, isWritten=${ `isWritten` }, isLogLocked=${ `isLogLocked` }"
     }
 
     /**
@@ -12676,6 +12693,7 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 FfiConverterString.read(buf),
                 FfiConverterUShort.read(buf),
                 FfiConverterBoolean.read(buf),
+                FfiConverterBoolean.read(buf),
                 )
             2 -> RawException.NotAnswered(
                 FfiConverterTypeRequestFailure.read(buf),
@@ -12695,6 +12713,7 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 + FfiConverterString.allocationSize(value.`reason`)
                 + FfiConverterUShort.allocationSize(value.`number`)
                 + FfiConverterBoolean.allocationSize(value.`isWritten`)
+                + FfiConverterBoolean.allocationSize(value.`isLogLocked`)
             )
             is RawException.NotAnswered -> (
                 // Add the size for the Int that specifies the variant plus the size needed for all fields
@@ -12717,6 +12736,7 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 FfiConverterString.write(value.`reason`, buf)
                 FfiConverterUShort.write(value.`number`, buf)
                 FfiConverterBoolean.write(value.`isWritten`, buf)
+                FfiConverterBoolean.write(value.`isLogLocked`, buf)
                 Unit
             }
             is RawException.NotAnswered -> {

@@ -7,6 +7,9 @@ public abstract class DttFailure internal constructor(message: String) : Excepti
 
     /** Whether a write of a value has happened although it has timed out. Only the confirmation of its `stores` is missing then. */
     public open val isWritten: Boolean get() = false
+
+    /** Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that. */
+    public open val isLogLocked: Boolean get() = false
 }
 
 /**
@@ -20,8 +23,9 @@ public class DttException internal constructor(
     message: String,
     override val code: Int,
     override val isWritten: Boolean,
+    override val isLogLocked: Boolean,
 ) : DttFailure(message) {
-    public constructor(kind: ErrorKind, message: String) : this(kind, message, kind.value.toInt(), false)
+    public constructor(kind: ErrorKind, message: String) : this(kind, message, kind.value.toInt(), false, false)
 
     /** Whether the disk has refused a read or a write, or the system has no thread left. The [kind] is `BIND` then, as for a socket. */
     public val isSystem: Boolean get() = code == SYSTEM
@@ -53,7 +57,7 @@ internal fun loneSurrogate(argument: String): DttException =
     DttException(ErrorKind.INVALID_ARGUMENT, "$argument: the text has a lone surrogate, so it has no form in UTF-8")
 
 internal fun readable(error: RawException): Exception = when (error) {
-    is RawException.Failed -> DttException(error.kind, error.reason, error.number.toInt(), error.isWritten)
+    is RawException.Failed -> DttException(error.kind, error.reason, error.number.toInt(), error.isWritten, error.isLogLocked)
     is RawException.NotAnswered -> RequestException(error.failure, error.reason)
     is RawException.Cancelled -> java.util.concurrent.CancellationException("the call was cancelled")
 }

@@ -1,0 +1,99 @@
+//! What every file of the engine needs: a flush that works on each file system, and locks that no forked child keeps.
+
+use std::{
+    fs::File,
+    io,
+    sync::atomic::{AtomicI32, Ordering},
+};
+
+const FREE: i32 = -1;
+
+/// Lock-free, since a forked child may inherit a held lock.
+static LOCKED: [AtomicI32; 4096] = [const { AtomicI32::new(FREE) }; 4096];
+
+/// The descriptors by which this process locks files. This takes no lock and no memory, so a forked child may call it.
+pub fn locked_descriptors() -> impl Iterator<Item = i32> {
+    LOCKED.iter().map(|slot| slot.load(Ordering::Relaxed)).filter(|descriptor| *descriptor != FREE)
+}
+
+/// Lists a descriptor in [`locked_descriptors`]. It has to be dropped before its file, whose number is used again.
+#[derive(Debug)]
+pub(crate) struct ClosedOnFork(Option<&'static AtomicI32>);
+
+impl ClosedOnFork {
+    #[cfg(unix)]
+    pub(crate) fn new(file: &File) -> Self {
+        let descriptor = std::os::fd::AsRawFd::as_raw_fd(file);
+        let take =
+            |slot: &&AtomicI32| slot.compare_exchange(FREE, descriptor, Ordering::Relaxed, Ordering::Relaxed).is_ok();
+        Self(LOCKED.iter().find(take))
+    }
+
+    /// This system does not fork.
+    #[cfg(not(unix))]
+    pub(crate) fn new(_: &File) -> Self {
+        Self(None)
+    }
+}
+
+impl Drop for ClosedOnFork {
+    fn drop(&mut self) {
+        if let Some(slot) = self.0 {
+            slot.store(FREE, Ordering::Relaxed);
+        }
+    }
+}
+
+/// A file that exists to be locked. Dropping it unlocks it.
+#[derive(Debug)]
+pub(crate) struct LockFile {
+    _closed_on_fork: ClosedOnFork,
+    pub(crate) file: File,
+}
+
+impl LockFile {
+    /// Makes the file if there is none. It is not truncated: on Windows, a locked file may refuse that.
+    pub(crate) fn open(path: &std::path::Path) -> io::Result<Self> {
+        let file = File::options().write(true).create(true).truncate(false).open(path)?;
+        Ok(Self { _closed_on_fork: ClosedOnFork::new(&file), file })
+    }
+}
+
+impl Drop for LockFile {
+    fn drop(&mut self) {
+        // A child process may share the file. If unlocking fails, the lock ends with the last descriptor.
+        let _ = self.file.unlock();
+    }
+}
+
+/// Flushes a file's data to the drive.
+pub(crate) fn flush(file: &File) -> io::Result<()> {
+    or_fsync(file.sync_data(), || fsync(file))
+}
+
+/// On Apple's systems, `sync_data` is `F_FULLFSYNC`, which file systems such as SMB lack. A plain `fsync` is the best that they offer.
+pub(crate) fn or_fsync(full_flush: io::Result<()>, fsync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    match full_flush {
+        Err(error) if is_unsupported(&error) => fsync(),
+        result => result,
+    }
+}
+
+/// Whether a file system has refused the kind of a flush, and not its data.
+pub(crate) fn is_unsupported(error: &io::Error) -> bool {
+    #[cfg(unix)]
+    {
+        use rustix::io::Errno;
+        if matches!(Errno::from_io_error(error), Some(Errno::NOTSUP | Errno::NOTTY)) {
+            return true;
+        }
+    }
+    matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::InvalidInput)
+}
+
+pub(crate) fn fsync(file: &File) -> io::Result<()> {
+    #[cfg(unix)]
+    return Ok(rustix::fs::fsync(file)?);
+    #[cfg(not(unix))]
+    file.sync_all()
+}

@@ -1,0 +1,185 @@
+//! The database's file, as redb sees it. It notices that it was deleted, moved or overwritten, and takes no write from then on.
+
+use std::{
+    io,
+    ops::Bound,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, OnceLock},
+};
+
+use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend, StorageError};
+
+use super::{
+    disk::{self, Identity},
+    error::StoreError,
+    open_file::forward_locks,
+};
+use crate::{base::sync::Unpoisoned, store::formats::pages::PAGE_SIZE};
+
+/// The bytes of redb's magic number, and of its whole header. Each durable commit changes the header.
+const MAGIC: usize = 9;
+const HEADER: usize = 320;
+/// An upper bound on the size of a new database.
+const MAX_UNFINISHED: u64 = 4 << 20;
+
+#[derive(Debug)]
+pub(crate) struct DatabaseFile {
+    /// Without symbolic links.
+    pub(crate) path: PathBuf,
+    /// Unset while the file is empty, since FAT and exFAT give it another inode at the first write.
+    identity: OnceLock<Option<Identity>>,
+    backend: Box<dyn StorageBackend>,
+    header: Mutex<Header>,
+}
+
+/// The header that this process has left in the file. `cp` onto a file keeps its identity, and changes this.
+#[derive(Debug)]
+enum Header {
+    Unknown,
+    Known(Vec<u8>),
+    Replaced,
+}
+
+/// Opens a database, which is made if there is none.
+pub(crate) fn open(builder: &Builder, path: &Path) -> Result<(Database, Arc<DatabaseFile>), StoreError> {
+    let (database, file) = match open_locked(builder, path) {
+        Err(DatabaseError::Storage(StorageError::Io(error)))
+            if error.kind() == io::ErrorKind::InvalidData
+                && discard_unfinished(path)
+                    .inspect_err(
+                        |error| tracing::debug!(target: "dtt::topic", %error, "cannot reset an unfinished log"),
+                    )
+                    .unwrap_or(false) =>
+        {
+            open_locked(builder, path)
+        }
+        opened => opened,
+    }?;
+    // Only now does no other process write the header.
+    file.verify()?;
+    Ok((database, file))
+}
+
+fn open_locked(builder: &Builder, path: &Path) -> Result<(Database, Arc<DatabaseFile>), DatabaseError> {
+    let backend =
+        disk::open_unless_in_use(path).map_err(StorageError::Io)?.ok_or(DatabaseError::DatabaseAlreadyOpen)?;
+    let path = disk::canonical(path).map_err(StorageError::Io)?;
+    let file = Arc::new(DatabaseFile { path, identity: OnceLock::new(), backend, header: Header::Unknown.into() });
+    file.note_identity().map_err(StorageError::Io)?;
+    let database = builder.create_with_backend(Backend { file: file.clone() })?;
+    file.note_identity().map_err(StorageError::Io)?;
+    Ok((database, file))
+}
+
+/// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file permanently. Empties such a
+/// file, which has nothing but a header.
+fn discard_unfinished(path: &Path) -> io::Result<bool> {
+    let file = disk::open(path)?;
+    let Some(length) = Some(file.len()?).filter(|length| *length <= MAX_UNFINISHED) else { return Ok(false) };
+    let mut bytes = vec![0; length as usize];
+    file.read(0, &mut bytes)?;
+    let mut outside = bytes.iter().take(MAGIC).chain(bytes.iter().skip(HEADER.next_power_of_two()));
+    let is_unfinished = outside.all(|byte| *byte == 0);
+    if is_unfinished {
+        file.set_len(0)?;
+    }
+    Ok(is_unfinished)
+}
+
+impl DatabaseFile {
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        self.identity.get().copied().flatten()
+    }
+
+    fn note_identity(&self) -> io::Result<()> {
+        if self.identity.get().is_none() && self.backend.len()? > 0 {
+            let identity = disk::identity(&self.path)?;
+            self.identity.get_or_init(|| identity);
+        }
+        Ok(())
+    }
+
+    /// Fails unless the next process would find this file under its path, as this process has written it.
+    pub(crate) fn verify(&self) -> Result<(), StoreError> {
+        let identity = disk::identity(&self.path)?;
+        let header = &mut *self.header.lock().unpoisoned();
+        if identity != self.identity() {
+            *header = Header::Replaced;
+        } else if matches!(header, Header::Unknown) {
+            *header = Header::Known(self.read_header()?);
+        }
+        if self.is_unchanged(header)? { Ok(()) } else { Err(StoreError::Replaced { was_suspended: false }) }
+    }
+
+    fn is_unchanged(&self, header: &mut Header) -> io::Result<bool> {
+        if matches!(header, Header::Known(known) if *known != self.read_header()?) {
+            *header = Header::Replaced;
+        }
+        Ok(!matches!(header, Header::Replaced))
+    }
+
+    /// Empty if the file is shorter.
+    fn read_header(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; HEADER];
+        match self.backend.read(0, &mut bytes) {
+            Ok(()) => Ok(bytes),
+            Err(_) if self.backend.len()? < HEADER as u64 => Ok(Vec::new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Changes the file from this offset on, unless another file's content has taken its place.
+    fn change(&self, offset: u64, change: impl FnOnce() -> Result<(), BackendError>) -> Result<(), BackendError> {
+        let header = &mut *self.header.lock().unpoisoned();
+        if !self.is_unchanged(header)? {
+            return Err(io::Error::other("the file was replaced").into());
+        }
+        let changed = change();
+        disk::changed(&self.path);
+        if offset < HEADER as u64 && matches!(header, Header::Known(_)) {
+            *header = self.read_header().map_or(Header::Unknown, Header::Known);
+        }
+        changed
+    }
+}
+
+#[derive(Debug)]
+struct Backend {
+    file: Arc<DatabaseFile>,
+}
+
+impl StorageBackend for Backend {
+    fn len(&self) -> Result<u64, BackendError> {
+        self.file.backend.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        let read = self.file.backend.read(offset, out);
+        // A damaged page number may lead beyond the end. After an error, redb would refuse every other page too. It rejects an empty
+        // page like any damaged one.
+        if read.is_err() && offset >= PAGE_SIZE && offset.saturating_add(out.len() as u64) > self.len()? {
+            let head = out.len().min(PAGE_SIZE as usize);
+            out[..head].fill(0);
+            return Ok(());
+        }
+        read
+    }
+
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        self.file.change(length, || self.file.backend.set_len(length))
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        self.file.backend.sync_data()
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.file.change(offset, || self.file.backend.write(offset, bytes))
+    }
+
+    fn close(&self) -> Result<(), BackendError> {
+        self.file.backend.close()
+    }
+
+    forward_locks!(file.backend);
+}

@@ -1,0 +1,222 @@
+//! The file system: files that are readable by their owner alone, and locked against other processes on every system. Every call blocks.
+
+use std::{
+    fs::{self, File, TryLockError},
+    io,
+    ops::Bound,
+    path::{Path, PathBuf},
+};
+
+use redb::StorageBackend;
+
+use super::open_file::OpenFile;
+#[cfg(unix)]
+use crate::base::files;
+#[cfg(feature = "simulation")]
+use crate::base::task::simulated;
+
+/// Tells a file from another one that takes its name.
+pub(crate) type Identity = u128;
+
+/// Opens a database's file, which is made if there is none. `None` if another process has it.
+pub(crate) fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return Ok(Some(Box::new(OpenFile::simulated(host, path)?)));
+    }
+    let file = create(path)?;
+    if !lock(&file)? {
+        return Ok(None);
+    }
+    // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
+    #[cfg(unix)]
+    if file.metadata()?.len() == 0 {
+        sync_directory(path)?;
+    }
+    Ok(Some(Box::new(OpenFile::lockable(file)?)))
+}
+
+/// Whether another process has an existing database open.
+pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
+    let Some(file) = open_unless_in_use(path)? else { return Ok(true) };
+    let is_locked = matches!(file.try_lock_range(Bound::Unbounded, Bound::Unbounded), Ok(false));
+    file.close()?;
+    Ok(is_locked)
+}
+
+/// `None` if there is no such file.
+pub(crate) fn identity(path: &Path) -> io::Result<Option<Identity>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return Ok(host.identity(path));
+    }
+    unless_absent(device_and_inode(path).map(|(device, inode)| (u128::from(device) << 64) | u128::from(inode)))
+}
+
+#[cfg(unix)]
+fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
+    use std::os::unix::fs::MetadataExt;
+    fs::metadata(path).map(|file| (file.dev(), file.ino()))
+}
+
+/// The standard library does not tell a file's index on Windows.
+#[cfg(windows)]
+fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
+    let file = winapi_util::file::information(winapi_util::Handle::from_path_any(path)?)?;
+    Ok((file.volume_serial_number(), file.file_index()))
+}
+
+#[cfg(not(any(unix, windows)))]
+fn device_and_inode(_: &Path) -> io::Result<(u64, u64)> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// The path of an existing file without symbolic links.
+pub(crate) fn canonical(path: &Path) -> io::Result<PathBuf> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return Ok(host.canonical(path));
+    }
+    // A sandbox may hide a parent folder, and some file systems of Windows cannot tell.
+    fs::canonicalize(path).or_else(|_| std::path::absolute(path))
+}
+
+/// A whole file. `None` if there is none.
+pub(crate) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        let read = |_| {
+            let file = host.open(path)?;
+            let mut bytes = vec![0; file.len()? as usize];
+            file.read(0, &mut bytes)?;
+            Ok(bytes)
+        };
+        return host.identity(path).map(read).transpose();
+    }
+    unless_absent(fs::read(path))
+}
+
+/// The entries of a folder, or none if it cannot be listed.
+pub(crate) fn list(folder: &Path) -> Vec<PathBuf> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.list(folder);
+    }
+    let entries = fs::read_dir(folder)
+        .inspect_err(|error| tracing::debug!(target: "dtt::topic", %error, "cannot list {}", folder.display()));
+    entries.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+/// Replaces `to`. The new name survives a loss of power.
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.rename(from, to);
+    }
+    fs::rename(from, to)?;
+    changed(to);
+    #[cfg(unix)]
+    sync_directory(to)?;
+    Ok(())
+}
+
+/// Deletes a file whose content is stored elsewhere, so a leftover is harmless.
+pub(crate) fn remove(path: &Path) {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.identity(path).into_iter().for_each(|_| host.remove(path));
+    }
+    if let Err(error) = unless_absent(fs::remove_file(path)) {
+        tracing::debug!(target: "dtt::topic", %error, "cannot delete {}", path.display());
+    }
+    changed(path);
+}
+
+/// Follows each change of a file. Tests look at what a process would leave that is killed here.
+pub(crate) fn changed(_path: &Path) {
+    #[cfg(test)]
+    crate::store::log::tests::kills::note(_path);
+}
+
+fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Makes a new file's name survive a loss of power. Syncing the file does not.
+#[cfg(unix)]
+fn sync_directory(file: &Path) -> io::Result<()> {
+    let sync = |folder: File| files::or_fsync(folder.sync_all(), || files::fsync(&folder));
+    match file.canonicalize().and_then(|file| sync(File::open(file.parent().unwrap_or(&file))?)) {
+        // The directory may be unreadable, and some file systems cannot sync one.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied || files::is_unsupported(&error) => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Opens a file beside a database, whose lock covers it.
+pub(crate) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return Ok(Box::new(OpenFile::simulated(host, path)?));
+    }
+    Ok(Box::new(OpenFile::new(create(path)?)?))
+}
+
+/// The same, and the file's name survives a loss of power.
+pub(crate) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return open(path);
+    }
+    let file = open(path)?;
+    #[cfg(unix)]
+    sync_directory(path)?;
+    Ok(file)
+}
+
+/// Makes a file private that an earlier version has made.
+pub(crate) fn restrict(path: &Path) {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt;
+        // The file may belong to another user, or to a file system without modes. Its content is encrypted.
+        if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o600)) {
+            tracing::debug!(target: "dtt::topic", %error, "cannot restrict the log's permissions");
+        }
+    }
+    #[cfg(not(unix))]
+    let _ = path;
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.read(true).write(true).create(true).truncate(false).open(path)
+}
+
+/// Returns false if another process has the file. redb locks it where the standard library can, and goes on without a lock elsewhere,
+/// as on Android.
+fn lock(file: &File) -> io::Result<bool> {
+    match file.try_lock() {
+        Ok(()) => file.unlock().map(|()| true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        #[cfg(unix)]
+        Err(TryLockError::Error(_)) => {
+            use rustix::{fs::FlockOperation::NonBlockingLockExclusive, io::Errno};
+            let locked = match rustix::fs::flock(file, NonBlockingLockExclusive) {
+                Err(error) if error != Errno::WOULDBLOCK => rustix::fs::fcntl_lock(file, NonBlockingLockExclusive),
+                locked => locked,
+            };
+            match locked {
+                Err(Errno::WOULDBLOCK | Errno::ACCESS) => Ok(false),
+                locked => Ok(locked.map(|()| true)?),
+            }
+        }
+        #[cfg(not(unix))]
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}

@@ -1,0 +1,17 @@
+//! A log's database and its side files, which the topics of a process share. Every call blocks.
+//!
+//! `File` is a topic's share of a `Database`, which owns the redo log, and recovers from it.
+
+pub(super) mod database;
+pub(super) mod database_file;
+pub(crate) mod disk;
+pub(super) mod error;
+pub(super) mod file;
+mod migration;
+pub(super) mod open_file;
+mod rebuilding;
+mod redo;
+pub(super) mod salvage;
+pub(super) mod schema;
+pub(super) mod side_file;
+pub(super) mod tables;

@@ -1,0 +1,67 @@
+//! Reads a database's redo log, after a crash or as a leftover.
+
+use std::{io, path::Path};
+
+use super::{
+    disk,
+    salvage::redo_path,
+    schema::Change,
+    side_file::{self, SideFile},
+};
+use crate::{
+    base::probe,
+    store::formats::{
+        frames,
+        redo_records::{self, Head},
+    },
+};
+
+/// What a redo log has for its database.
+#[derive(Debug, Default)]
+pub(crate) struct Recovered {
+    /// `None` stands for a change that this release cannot decode.
+    pub(crate) changes: Vec<Option<Change>>,
+    /// The state after those changes.
+    pub(crate) head: Head,
+    /// Changes whose predecessors are lost.
+    pub(crate) stranded: Vec<Change>,
+    /// Why changes may be lost.
+    pub(crate) loss: Option<String>,
+    /// The file, if the next change can follow these.
+    pub(crate) file: Option<SideFile>,
+}
+
+/// For a database that names this redo log.
+pub(crate) fn recover(database: &Path, head: Head) -> io::Result<Recovered> {
+    let path = redo_path(database);
+    let file = disk::read(&path)?;
+    let bytes = file.as_deref().unwrap_or_default();
+    let replay = redo_records::decode(head, bytes);
+    replay.changes.iter().for_each(|_| probe::reached("redo_replayed"));
+    let problem = match file {
+        None => Some("is missing"),
+        Some(_) if frames::id_of(bytes) != Some(head.id) => Some("is damaged, or of another log"),
+        Some(_) if !replay.stranded.is_empty() => Some("is damaged, or newer than the log"),
+        Some(_) => None,
+    };
+    Ok(Recovered {
+        changes: replay.changes.iter().map(|change| postcard::from_bytes(change).ok()).collect(),
+        head: replay.head,
+        stranded: replay.stranded.iter().filter_map(|change| postcard::from_bytes(change).ok()).collect(),
+        loss: problem.map(|problem| loss(&path, problem)),
+        file: problem.is_none().then(|| SideFile::resume(&path, head.id, &bytes[..replay.end])).transpose()?,
+    })
+}
+
+/// For a closed database, whose last redo log had this head. Another one shows that the database was put back from a copy.
+pub(crate) fn inspect(database: &Path, head: Head) -> io::Result<Recovered> {
+    let path = redo_path(database);
+    let file = disk::read(&path)?.unwrap_or_default();
+    let is_foreign = frames::id_of(&file).is_some() && side_file::is_foreign(&file, Some(head.id));
+    let loss = is_foreign.then(|| loss(&path, "is of another log, or newer than the log"));
+    Ok(Recovered { head, loss, ..Recovered::default() })
+}
+
+fn loss(path: &Path, problem: &str) -> String {
+    format!("the redo log {} {problem}", path.display())
+}

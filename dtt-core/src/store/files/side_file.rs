@@ -1,0 +1,133 @@
+//! A file beside the database: the redo log, or a topic's journal. Every call blocks.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use data_encoding::HEXLOWER;
+use redb::StorageBackend;
+
+use super::disk::{self, Identity};
+use crate::store::formats::{
+    frames::{self, FileId},
+    redo_records,
+};
+
+/// So many of the last bytes are compared, to notice a file that was overwritten in place.
+const TAIL: usize = frames::HEADER;
+
+#[derive(Debug)]
+pub(crate) struct SideFile {
+    path: PathBuf,
+    backend: Box<dyn StorageBackend>,
+    identity: Option<Identity>,
+    pub(crate) id: FileId,
+    /// Where the next frame goes, and the bytes before that place.
+    end: usize,
+    tail: Vec<u8>,
+}
+
+/// The database's path with a suffix.
+pub(crate) fn beside(database: &Path, suffix: &str) -> PathBuf {
+    let mut path = database.as_os_str().to_owned();
+    path.push(suffix);
+    path.into()
+}
+
+/// Whether a file has content that was not written under this id. A file of an earlier release has no id, and is expected with `None`.
+pub(crate) fn is_foreign(file: &[u8], expected: Option<FileId>) -> bool {
+    file.len() > frames::HEADER && frames::id_of(file) != expected
+}
+
+/// Renames a file that may be another log's only copy of its messages.
+pub(crate) fn set_aside(path: &Path, content: &[u8]) -> io::Result<()> {
+    let aside = beside(path, &format!(".foreign-{}", HEXLOWER.encode(&redo_records::hash(&[content])[..4])));
+    tracing::warn!(target: "dtt::topic", "{} is not of this log, and becomes {}", path.display(), aside.display());
+    disk::rename(path, &aside)
+}
+
+/// Moves the side file with this id from where the database was before, unless it is here already.
+pub(crate) fn fetch(from: &Path, to: &Path, id: FileId) -> io::Result<()> {
+    let here = disk::read(to)?.unwrap_or_default();
+    if frames::id_of(&here) == Some(id) || disk::read(from)?.and_then(|it| frames::id_of(&it)) != Some(id) {
+        return Ok(());
+    }
+    if is_foreign(&here, Some(id)) {
+        set_aside(to, &here)?;
+    }
+    disk::rename(from, to)
+}
+
+impl SideFile {
+    /// Makes the file, or empties it. Its name and its header survive a loss of power.
+    pub(crate) fn create(path: &Path, id: FileId) -> io::Result<Self> {
+        let (backend, header) = (disk::open_durably(path)?, frames::header(id));
+        if backend.len()? > 0 {
+            // Otherwise a loss of power could leave the new id before the old frames, which would pass for another log's file.
+            backend.set_len(0)?;
+            disk::changed(path);
+            backend.sync_data()?;
+        }
+        backend.write(0, &header)?;
+        disk::changed(path);
+        backend.sync_data()?;
+        Ok(Self {
+            path: path.to_owned(),
+            backend,
+            identity: disk::identity(path)?,
+            id,
+            end: header.len(),
+            tail: header,
+        })
+    }
+
+    /// Goes on after the part of a file that was recovered.
+    pub(crate) fn resume(path: &Path, id: FileId, recovered: &[u8]) -> io::Result<Self> {
+        let (backend, end) = (disk::open_durably(path)?, recovered.len());
+        // The last process may have ended between a write and its sync.
+        backend.sync_data()?;
+        let tail = recovered[end.saturating_sub(TAIL)..].to_vec();
+        Ok(Self { path: path.to_owned(), backend, identity: disk::identity(path)?, id, end, tail })
+    }
+
+    /// The bytes of its frames.
+    pub(crate) fn len(&self) -> usize {
+        self.end - frames::HEADER
+    }
+
+    /// After an error, the next frame takes the place of this one.
+    pub(crate) fn append(&mut self, frame: &[u8], syncs: bool) -> io::Result<()> {
+        self.backend.write(self.end as u64, frame)?;
+        disk::changed(&self.path);
+        if syncs {
+            self.backend.sync_data()?;
+        }
+        self.end += frame.len();
+        self.tail = frame[frame.len().saturating_sub(TAIL)..].to_vec();
+        Ok(())
+    }
+
+    /// The next frames overwrite the present ones, which spares the file system's metadata.
+    pub(crate) fn rewind(&mut self) {
+        (self.end, self.tail) = (frames::HEADER, frames::header(self.id));
+    }
+
+    pub(crate) fn truncate(&mut self) -> io::Result<()> {
+        self.rewind();
+        self.backend.set_len(self.end as u64)?;
+        disk::changed(&self.path);
+        Ok(())
+    }
+
+    /// Whether the next process would find what was appended.
+    pub(crate) fn is_in_place(&self) -> bool {
+        let has = |offset: usize, expected: &[u8]| {
+            let mut found = vec![0; expected.len()];
+            self.backend.read(offset as u64, &mut found).is_ok() && found == expected
+        };
+        disk::identity(&self.path).is_ok_and(|it| it == self.identity)
+            && has(0, &frames::header(self.id))
+            && has(self.end - self.tail.len(), &self.tail)
+    }
+}

@@ -1,0 +1,38 @@
+//! A topic's messages and values on disk, in the order of their delivery.
+//!
+//! `Log` has the index and the entries that wait for the disk. `Writer` commits them, `LogReader` reads them by cursor and by number,
+//! `trimming` enforces the limits, and `Recovery` loads what the files have.
+
+mod backup;
+mod checking;
+mod closing;
+mod cursors;
+mod journal;
+mod migration;
+mod oldest_first;
+mod opening;
+mod partial;
+mod reading;
+mod records;
+mod recovery;
+mod replicated;
+mod retention;
+mod serving;
+#[cfg(test)]
+pub(super) mod tests;
+mod topic_log;
+mod trimming;
+mod value_index;
+mod values;
+mod writing;
+
+pub use self::checking::LogCheck;
+pub(crate) use self::{
+    backup::{backup, copy_into},
+    checking::check,
+    closing::CloseGuard,
+    partial::Downloads,
+    reading::{Batch, Damaged, LogReader},
+    serving::Serving,
+    topic_log::{Log, Status},
+};

@@ -1,0 +1,319 @@
+//! Opening a topic's log: after a clean close, a suspension or a crash, with a damaged index, or in format 1.
+
+use std::{collections::BTreeSet, path::Path, sync::Arc};
+
+use serde::de::DeserializeOwned;
+use tokio::sync::{Notify, Semaphore, watch};
+
+use super::{
+    cursors::Runs,
+    journal::{self, Journal, Journaled},
+    migration,
+    topic_log::{Log, Progress, State, Status},
+};
+use crate::{
+    base::{clock::MessageClock, ids::SessionId, sync::Unpoisoned, task::Spawner},
+    config::LogConfig,
+    store::{
+        budget::Budget,
+        files::{
+            error::{Result, StoreError},
+            file::File,
+            salvage::Salvage,
+            schema::{Changes, Kind, Record},
+            tables::Tables,
+        },
+        memory::entry::{Entry, Stored},
+        proto::{Held, Session},
+    },
+    wire::LogKey,
+};
+
+/// Concurrent disk reads for peers.
+const MAX_PEER_READS: usize = 4;
+
+/// Brings a log's state in line with its files. Every call blocks.
+pub(super) struct Recovery<'a> {
+    pub(super) log: &'a Arc<Log>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LoadedIndex {
+    Intact,
+    /// It was made from the log's entries.
+    Rebuilt,
+}
+
+/// Opens a log, whose writer does not run yet. Blocks.
+pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
+    let file = File::open(path, &key)?;
+    let log = Arc::new(Log {
+        file,
+        key,
+        keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
+        size: config.size() as u64,
+        clock: MessageClock::start(),
+        step: Default::default(),
+        journal: Default::default(),
+        state: State::default().into(),
+        status: watch::Sender::default(),
+        work: Notify::new(),
+        budget: Budget::new(0, config.size().saturating_mul(2)).into(),
+        runtime: Spawner::current(),
+        read_permits: Semaphore::new(MAX_PEER_READS),
+        partials: Default::default(),
+    });
+    let recovery = Recovery { log: &log };
+    let index = log.file.with(|tables| recovery.load(tables, &mut log.lock()))?;
+    let lagged_at = log.lock().progress.lagged_at;
+    log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
+    recovery.replay()?;
+    // An intact index has its gaps, and the others may still be filled. Format 1 and a lost index leave unrecorded gaps.
+    if index == LoadedIndex::Rebuilt {
+        let sessions: Vec<(SessionId, u64)> =
+            log.lock().held.sessions.iter().map(|(id, it)| (*id, it.next())).collect();
+        for (id, next) in sessions {
+            log.abandon(&id, 0, next);
+        }
+    }
+    Ok(log)
+}
+
+impl Recovery<'_> {
+    /// Locks the file again after a suspension, and loads what another process has written.
+    pub(super) fn reopen(&self) -> Result<()> {
+        let log = self.log;
+        log.file.reopen(&log.key)?;
+        log.file.with(|tables| self.reload(tables)).and_then(|()| self.replay()).inspect_err(|_| log.file.release())?;
+        log.lock().was_reopened = true;
+        Ok(())
+    }
+
+    /// Opens the journal, and adds what it and the salvage in the database have.
+    fn replay(&self) -> Result<()> {
+        let (log, topic, path) = (self.log, &self.log.file.topic, self.log.file.journal_path()?);
+        let (named, rows) =
+            log.file.with(|tables| Ok((tables.journal_id(topic)?, tables.rows(Kind::Salvage, &[topic])?)))?;
+        let (opened, own) = Journal::open(path.clone(), named, &log.key)?;
+        let (mut losses, mut stranded, mut journals) = (Vec::new(), Vec::new(), Vec::new());
+        for (_, salvage) in &rows {
+            match postcard::from_bytes(salvage) {
+                Ok(Salvage::Loss(reason)) => losses.push(reason),
+                Ok(Salvage::Entries(entries)) => stranded.extend(entries),
+                Ok(Salvage::Journal { expected, file }) => {
+                    journals.push(journal::decode(&path, expected, &file, &log.key))
+                }
+                Ok(Salvage::Values(rows)) => rows.iter().for_each(|sealed| log.values().salvage(sealed)),
+                Err(_) => losses.push("what was recovered from its side files is damaged".to_owned()),
+            }
+        }
+        journals.push(own);
+        losses.extend(journals.iter_mut().filter_map(|journal| journal.loss.take()));
+        let mut journal = log.journal.lock().unpoisoned();
+        if !losses.is_empty() {
+            self.report(losses.join(", and "));
+        }
+        stranded.sort_unstable();
+        for entry in stranded.iter().filter_map(|(position, sealed)| log.decrypt_entry(*position, sealed)) {
+            self.add(entry, true);
+        }
+        for records in journals.into_iter().map(|journal| journal.records) {
+            let mut is_damaged = false;
+            for record in records {
+                let entry = match record.value {
+                    Journaled::Entry(entry) => entry,
+                    Journaled::Value(row) => {
+                        is_damaged |= log.lock().values.recover(row) && record.follows_damage;
+                        continue;
+                    }
+                };
+                let id = if let Entry::Message(message) = &entry { message.id() } else { None };
+                // Records that the database has already are leftovers, which a newer one may have overwritten in part.
+                let is_new = self.add(entry, record.follows_damage || !losses.is_empty());
+                is_damaged |= is_new && record.follows_damage;
+                // A node publishes in order. So the log has lost the earlier messages if it lacks them, as after its file was replaced.
+                if let Some((session_id, number)) = id.filter(|_| is_new) {
+                    log.abandon(&session_id, 0, number);
+                }
+                log.note_published(id);
+            }
+            if is_damaged {
+                tracing::warn!(target: "dtt::topic", "the journal {} is damaged", path.display());
+                log.lock().damaged += 1;
+            }
+        }
+        *journal = opened;
+        journal.last = log.last();
+        journal.last_value = log.lock().values.serial;
+        log.lock().salvaged = rows.into_iter().map(|(key, _)| key).collect();
+        Ok(())
+    }
+
+    /// Returns whether a message was new. If it `follows_loss`, the gap before it precedes it.
+    fn add(&self, entry: Entry, follows_loss: bool) -> bool {
+        match entry {
+            Entry::Message(message) => {
+                if let Some((id, number)) = message.id().filter(|_| follows_loss) {
+                    self.log.abandon(&id, 0, number);
+                }
+                self.log.add(Stored { replayed: true, ..message })
+            }
+            Entry::Gap { session_id, first, end } => {
+                self.log.abandon(&session_id, first, end);
+                false
+            }
+        }
+    }
+
+    /// Tells the readers, the statistics and the program's log that messages may be missing after the present end.
+    fn report(&self, reason: String) {
+        let log = self.log;
+        tracing::warn!(target: "dtt::topic", "the log {} may have lost messages: {reason}", log.path().display());
+        let last = {
+            let state = &mut *log.lock();
+            let last = state.runs.last();
+            (state.progress.lagged_at, state.progress.loss) = (Some(last), Some((last, reason)));
+            (state.unwritten.progress, state.damaged) = (true, state.damaged + 1);
+            last
+        };
+        log.status.send_modify(|status| status.lagged_at = Some(last));
+    }
+
+    /// Reloads the index if the file has changed. Pending entries get new positions after the other process's entries; no reader has seen
+    /// their old ones.
+    fn reload(&self, tables: &Tables) -> Result<()> {
+        let progress = tables.record(&self.log.file.topic, Record::Progress)?;
+        if progress == self.log.lock().progress_at_release {
+            return Ok(());
+        }
+        let mut loaded = State::default();
+        self.load(tables, &mut loaded)?;
+        if !loaded.runs.has(self.log.status.borrow().on_disk) {
+            return Err(StoreError::Replaced { was_suspended: true });
+        }
+        let on_disk = loaded.runs.last();
+        let lagged_at = loaded.progress.lagged_at;
+        loaded.news.sessions = self.log.index(|held| {
+            let is_new = |id: &&SessionId| held.session(id) != loaded.held.session(id);
+            loaded.held.sessions.keys().filter(is_new).copied().collect()
+        });
+        {
+            let state = &mut *self.log.lock();
+            // The other process has gone on from the file's time, so the suspension would make its entries too old.
+            loaded.loaded_ms = self.log.running_ms();
+            loaded.values.resume(std::mem::take(&mut state.values));
+            let State { old, confirmed_ms, damaged, ending, .. } = *state;
+            let loaded = State { old, confirmed_ms, damaged, ending, progress_at_release: progress, ..loaded };
+            for (_, entry) in std::mem::replace(state, loaded).unwritten.entries {
+                match entry {
+                    Entry::Message(message) => _ = self.log.add_to(state, message, None),
+                    Entry::Gap { session_id, first, end } => self.log.abandon_in(state, &session_id, first, end),
+                }
+            }
+        }
+        self.log.status.send_modify(|status| {
+            status.on_disk = on_disk;
+            status.lagged_at = lagged_at;
+        });
+        Ok(())
+    }
+
+    /// Reads the index into an empty state.
+    fn load(&self, tables: &Tables, state: &mut State) -> Result<LoadedIndex> {
+        let topic = &self.log.file.topic;
+        let bounds = tables.snapshot(topic)?.bounds()?;
+        let progress: Option<Progress> = self.record(tables, Record::Progress)?;
+        let runs: Option<Runs> = self.record(tables, Record::Runs)?;
+        let has_all_sessions = self.load_sessions(tables, state)?;
+        let is_whole = has_all_sessions && progress.is_some();
+        let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref());
+        state.metadata = tables.metadata(topic)?;
+        state.is_oversized = state.metadata.bytes > self.log.size;
+        state.values = self.log.values().load(tables)?;
+        state.unwritten.runs = runs.is_none();
+        state.progress = progress.unwrap_or_default();
+        // The record is authenticated, and a key is not.
+        let last = if state.progress.last > 0 { state.progress.last } else { bounds.map_or(0, |(_, last)| last) };
+        state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
+        state.runs.extend_to(last);
+        (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);
+        if !has_all_sessions && !is_format_1 {
+            // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
+            (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
+            state.damaged += 1;
+        }
+        let mut index = LoadedIndex::Intact;
+        if !is_whole && bounds.is_some() {
+            self.rebuild(tables, state, is_format_1)?;
+            index = LoadedIndex::Rebuilt;
+        }
+        self.log.downloads().load(tables)?;
+        Ok(index)
+    }
+
+    /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.
+    fn load_sessions(&self, tables: &Tables, state: &mut State) -> Result<bool> {
+        let mut damaged = BTreeSet::new();
+        tables.sessions(&self.log.file.topic, |name, sealed| {
+            let record = self.log.key.open(&name, sealed);
+            match record.as_ref().and_then(|bytes| postcard::take_from_bytes::<(SessionId, Session)>(bytes).ok()) {
+                Some(((id, mut session), annex)) => {
+                    session.annex = postcard::from_bytes(annex).unwrap_or_default();
+                    state.held.sessions.insert(id, session);
+                }
+                None => drop(damaged.insert(name)),
+            }
+        })?;
+        if !damaged.is_empty() {
+            tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.log.file.path().display());
+            state
+                .unwritten
+                .sessions
+                .extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.log.name_of(it))));
+        }
+        state.unwritten.damaged_sessions = damaged;
+        Ok(state.unwritten.damaged_sessions.is_empty())
+    }
+
+    /// Makes the index of the sessions that lack one from their entries.
+    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> Result<()> {
+        let (mut found, mut payloads, mut oldest_ms) = (Held::default(), Vec::new(), u64::MAX);
+        state.metadata.bytes = 0;
+        tables.snapshot(&self.log.file.topic)?.read(0..=u64::MAX, |position, sealed| {
+            let entry = self.log.decrypt_entry(position, sealed);
+            let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
+            state.metadata.bytes += size;
+            let Some(Entry::Message(message)) = &entry else { return true };
+            let Some((session_id, number)) = message.id() else { return true };
+            found.insert(&session_id, number);
+            found.sessions.entry(session_id).or_default().bytes += size;
+            oldest_ms = oldest_ms.min(message.read().map_or(u64::MAX, |envelope| envelope.head.sent_ms));
+            payloads.extend(migration::payload_row(self.log, position, message));
+            true
+        })?;
+        for (session_id, mut session) in found.sessions {
+            // Earlier messages may have been trimmed, and must not be delivered again.
+            if let Some(first) = session.numbers.first().filter(|first| *first > 0) {
+                session.trim_unknown(first, state.first - 1);
+            }
+            state.held.sessions.entry(session_id).or_insert(session);
+            state.unwritten.sessions.insert(session_id);
+        }
+        if is_format_1 {
+            state.metadata.horizon = migration::horizon(state.metadata.horizon, self.log.keep_ms, oldest_ms);
+        }
+        let now = self.log.time(state);
+        state.progress.retention.note(state.old, now, self.log.keep_ms);
+        let (removed, sessions, records, values) = Default::default();
+        tables.write(
+            &self.log.file.topic,
+            Changes { added: payloads, removed, sessions, records, metadata: state.metadata, values },
+        )
+    }
+
+    fn record<T: DeserializeOwned>(&self, tables: &Tables, record: Record) -> Result<Option<T>> {
+        Ok(tables
+            .record(&self.log.file.topic, record)?
+            .and_then(|sealed| self.log.open_value(&[record as u8], &sealed)))
+    }
+}

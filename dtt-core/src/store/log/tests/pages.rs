@@ -1,0 +1,77 @@
+//! Damage to the structure of a log's file: redb's own tables, and the numbers of pages.
+
+use std::fs;
+
+use super::*;
+use crate::store::formats::pages::{Commit, Walk};
+
+const AUTHOR: SessionId = SessionId { author: [1; 32], session: 1, signed: false };
+const SIZE: usize = 1 << 20;
+const COUNT: u64 = 120;
+
+/// A log whose commits have freed pages: the files of a process that was killed, and those after closing.
+async fn written(folder: &Folder) -> [Files; 2] {
+    let log = folder.open(SIZE).await;
+    for number in 0..COUNT {
+        assert!(log.add(message(AUTHOR, number)));
+        if number % 30 == 9 {
+            log.flush().await.unwrap();
+            log.file.with(|tables| tables.database.checkpoint(|_| Ok(()))).unwrap();
+        }
+    }
+    log.flush().await.unwrap();
+    settle().await;
+    let killed = folder.files();
+    log.close().await.unwrap();
+    [killed, folder.files()]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrong_bit_in_any_of_redbs_own_pages_costs_no_message_and_the_original_is_kept() {
+    let folder = Folder::new("system-pages");
+    for intact in written(&folder).await {
+        let walk = Commit::read(&intact["log"][..]).unwrap().unwrap().walk_system_tables().unwrap();
+        assert!(!walk.has_damage && walk.pages.len() >= 3, "{walk:?}");
+        for page in walk.pages {
+            let mut files = intact.clone();
+            files.get_mut("log").unwrap()[page.start as usize + 20] ^= 1;
+            folder.restore(&files);
+            let log = folder.open(SIZE).await;
+            assert!(log.add(message(AUTHOR, COUNT)));
+            assert_eq!(read_and_missed(&log).await, (Vec::from_iter(0..=COUNT), vec![]), "{page:?}");
+            log.close().await.unwrap();
+            let [_, (name, kept)] = <[_; 2]>::try_from(Vec::from_iter(folder.files())).unwrap();
+            assert!(name.starts_with("log.damaged-") && kept == files["log"], "{page:?}: {name}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_number_behind_the_file_costs_only_the_entries_of_that_page() {
+    let folder = Folder::new("page-numbers");
+    let [_, intact] = written(&folder).await;
+    let commit = Commit::read(&intact["log"][..]).unwrap().unwrap();
+    let (_, entries) = commit
+        .user_tables(&mut Walk::default())
+        .unwrap()
+        .into_iter()
+        .find(|it| it.0 == redb::TableHandle::name(&crate::store::files::schema::ENTRIES))
+        .unwrap();
+    let mut walk = Walk::default();
+    commit.rows::<std::io::Error>(entries, &mut walk, |_, _| Ok(())).unwrap();
+    let mut file = intact["log"].clone();
+    let root = walk.pages[0].start as usize;
+    let keys = usize::from(file[root + 2]);
+    assert!(file[root] == 2 && keys > 8, "the root is a branch");
+    file[root + 8 + 16 * (keys + 1) + 8 * (keys / 2) + 2] ^= 8;
+    // The second time, the file is also rebuilt.
+    let system_page = commit.walk_system_tables().unwrap().pages[0].start as usize;
+    for system_bit in [0, 1] {
+        file[system_page + 20] ^= system_bit;
+        fs::write(folder.file(), &file).unwrap();
+        let log = folder.open(SIZE).await;
+        let (read, missed) = read_and_missed(&log).await;
+        assert!((1..=4).contains(&missed.len()) && read.len() + missed.len() == COUNT as usize, "{read:?} {missed:?}");
+        log.close().await.unwrap();
+    }
+}

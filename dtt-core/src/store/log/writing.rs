@@ -1,0 +1,331 @@
+//! The writer task. Entries that arrive during one commit go into the next, so they share an fsync (group commit).
+
+use std::{sync::Arc, time::Duration};
+
+use super::{
+    journal::OnDisk,
+    recovery::Recovery,
+    retention::EXPIRY_BUCKETS,
+    topic_log::{Ending, Log, Progress, State, Status, Unwritten},
+    trimming,
+};
+use crate::{
+    base::{
+        ids::SessionId,
+        sync::Unpoisoned,
+        task,
+        time::{Instant, timeout},
+    },
+    store::{
+        files::{
+            error::{Result, StoreError},
+            schema::{Change, Changes, Kind, Record, Row, RowChange},
+        },
+        memory::entry::Entry,
+        timers,
+    },
+};
+
+/// Bytes of the last entries that stay in memory for readers that keep up.
+const CACHE_BYTES: usize = 1 << 20;
+
+/// Commits what is added to a log, and locks and unlocks its file.
+#[derive(Debug, Clone)]
+pub(super) struct Writer {
+    pub(super) log: Arc<Log>,
+}
+
+/// Ends all waits for a writer that has panicked or lost its runtime. The files stay as after a kill.
+struct EndOnDrop<'a>(&'a Log);
+
+impl Drop for EndOnDrop<'_> {
+    fn drop(&mut self) {
+        if !self.0.status.borrow().is_closed {
+            let failure = StoreError::Other("its writer has stopped".to_owned());
+            self.0.status.send_modify(|status| (status.is_closed, status.failure) = (true, Some(failure)));
+        }
+    }
+}
+
+impl Writer {
+    /// Goes on after the first step, until the log is closed.
+    pub(super) async fn run(self) {
+        let log = &self.log;
+        let _ends = EndOnDrop(log);
+        loop {
+            let Status { is_closed, is_suspended, failure, .. } = log.status.borrow().clone();
+            match failure {
+                _ if is_closed => return,
+                _ if is_suspended => log.work.notified().await,
+                Some(StoreError::Replaced { .. }) => log.work.notified().await,
+                Some(_) => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
+                None => self.idle().await,
+            }
+            let writer = self.clone();
+            if task::blocking(move || writer.step()).await.is_none() {
+                return;
+            }
+        }
+    }
+
+    async fn is_ending(&self) {
+        while self.log.lock().ending.is_none() {
+            self.log.work.notified().await;
+        }
+    }
+
+    /// Waits for work, for entries to expire, or until something is wrong with the files.
+    async fn idle(&self) {
+        let limit = Duration::from_millis(self.log.keep_ms / EXPIRY_BUCKETS).min(timers::MAX_IDLE);
+        let begin = Instant::now();
+        loop {
+            let wait = limit.saturating_sub(begin.elapsed()).min(timers::FILE_CHECK_INTERVAL);
+            if timeout(wait, self.log.work.notified()).await.is_ok() || begin.elapsed() >= limit {
+                return;
+            }
+            let writer = self.clone();
+            if task::blocking(move || writer.tend_files().is_ok()).await != Some(true) {
+                return;
+            }
+        }
+    }
+
+    /// Commits once, and does what the log's status asks for. Blocks.
+    pub(super) fn step(&self) {
+        let log = &self.log;
+        let _one_at_a_time = log.step.lock().unpoisoned();
+        if log.status.borrow().is_closed {
+            return;
+        }
+        log.status.send_if_modified(|status| {
+            status.attempts += 1;
+            // Nobody waits for this.
+            false
+        });
+        let Status { suspends, calls, .. } = *log.status.borrow();
+        let suspends = suspends && calls == 0;
+        let ending = log.lock().ending;
+        let needs_file = match ending {
+            _ if log.lock().is_replaced => false,
+            None => !suspends,
+            Some(Ending::Close) => log.lock().has_unwritten_data(),
+            Some(Ending::Delete) => true,
+        };
+        let write = || match ending {
+            Some(Ending::Delete) => log.file.delete().and_then(|()| Ok(log.journal.lock().unpoisoned().discard()?)),
+            _ => {
+                self.commit().and_then(|()| self.tend_files())?;
+                if trimming::trim(&self.log.reader())? {
+                    self.commit()?;
+                }
+                self.shrink()
+            }
+        };
+        let written = match log.file.is_released() {
+            false => log.file.ensure_open().and_then(|()| write()),
+            true if needs_file => Recovery { log }.reopen().and_then(|()| write()),
+            true => log.status.borrow().failure.clone().map_or(Ok(()), Err),
+        };
+        let was = log.status.borrow().failure.clone();
+        let is_replaced = matches!(written, Err(StoreError::Replaced { .. }));
+        match &written {
+            Err(problem) if was.is_none() || is_replaced && was.as_ref() != Some(problem) => {
+                tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
+            }
+            Ok(()) if was.is_some() => tracing::info!(target: "dtt::topic", "the log is written again"),
+            _ => {}
+        }
+        if written.is_err() {
+            log.file.recover();
+        }
+        if is_replaced {
+            // A publisher that finds the journal closed reads the reason here.
+            log.status.send_modify(|status| status.failure = written.clone().err());
+        }
+        if ending.is_some() || suspends || is_replaced {
+            self.release();
+        }
+        if is_replaced {
+            log.lock().withdraw();
+        }
+        log.status.send_modify(|status| {
+            (status.commits, status.failure, status.is_closed) = (status.commits + 1, written.err(), ending.is_some());
+            status.is_suspended = suspends;
+        });
+    }
+
+    /// Gives the disk's space back once a log whose `log.size` was lowered is trimmed to that.
+    fn shrink(&self) -> Result<()> {
+        {
+            let mut state = self.log.lock();
+            if !state.is_oversized || state.metadata.bytes > self.log.size {
+                return Ok(());
+            }
+            state.is_oversized = false;
+        }
+        self.log.file.shrink()
+    }
+
+    /// Unlocks the file. Another process, such as an app's extension, may use it while the node is suspended.
+    fn release(&self) {
+        let log = &self.log;
+        if !log.file.is_released() {
+            let progress = log.file.with(|tables| tables.record(&log.file.topic, Record::Progress));
+            log.lock().progress_at_release = progress.ok().flatten();
+            log.journal.lock().unpoisoned().close();
+            log.file.release();
+        }
+    }
+
+    /// Verifies the files, and has the database name the journal. What was recovered has to be committed before.
+    fn tend_files(&self) -> Result<()> {
+        let (log, topic) = (&self.log, &self.log.file.topic);
+        log.file.with(|tables| tables.database.verify())?;
+        let Status { on_disk: position, values_on_disk: value, .. } = *log.status.borrow();
+        let on_disk = OnDisk { position, value };
+        let id = log.journal.lock().unpoisoned().renew(on_disk)?;
+        let mut rows: Vec<RowChange> = log.lock().salvaged.iter().cloned().map(RowChange::removal).collect();
+        rows.extend(id.map(|id| RowChange::of(Kind::Journal, &[topic], Some(id.to_vec()))));
+        if !rows.is_empty() {
+            log.file.with(|tables| tables.database.write(&Change::Rows(rows)))?;
+            log.lock().salvaged.clear();
+            id.into_iter().for_each(|id| log.journal.lock().unpoisoned().named = Some(id));
+        }
+        Ok(())
+    }
+
+    /// Commits all pending changes. On failure they stay pending.
+    fn commit(&self) -> Result<()> {
+        let values_on_disk = self.log.status.borrow().values_on_disk;
+        let (unwritten, values, mut changes, last) = {
+            let state = &mut *self.log.lock();
+            let has_values = state.values.serial > values_on_disk;
+            let has_sessions = !state.held.sessions.is_empty() || !state.unwritten.sessions.is_empty();
+            if !has_values && !has_sessions && !state.unwritten.progress {
+                return Ok(());
+            }
+            let unwritten = std::mem::take(&mut state.unwritten);
+            let changes = self.changes(state, &unwritten);
+            let last = OnDisk { position: state.runs.last(), value: state.values.serial };
+            (unwritten, std::mem::take(&mut state.values.unwritten), changes, last)
+        };
+        changes.values = self.log.values().seal(&values);
+        changes.added.extend(unwritten.entries.iter().map(|(position, entry)| Row {
+            position: *position,
+            index_keys: self.log.index_keys_of(entry),
+            sealed: self.log.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
+        }));
+        if let Err(problem) = self.log.file.with(|tables| tables.write(&self.log.file.topic, changes)) {
+            let mut state = self.log.lock();
+            let later = std::mem::replace(&mut state.unwritten, unwritten);
+            state.unwritten.entries.extend(later.entries);
+            state.unwritten.removed.extend(later.removed);
+            state.unwritten.sessions.extend(later.sessions);
+            state.unwritten.runs |= later.runs;
+            state.unwritten.progress |= later.progress;
+            let later = std::mem::replace(&mut state.values.unwritten, values);
+            state.values.unwritten.extend(later);
+            return Err(problem);
+        }
+        self.log.journal.lock().unpoisoned().checkpoint(last);
+        self.cache(unwritten);
+        self.log.status.send_if_modified(|status| {
+            let is_new = (status.on_disk, status.values_on_disk) != (last.position, last.value);
+            status.on_disk = last.position;
+            status.values_on_disk = last.value;
+            is_new
+        });
+        Ok(())
+    }
+
+    /// Everything but the entries, which are sealed without the lock.
+    fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
+        let session = |session_id: &SessionId| {
+            let (name, SessionId { author, session, signed }) = (self.log.name_of(session_id), session_id);
+            (
+                name,
+                state
+                    .held
+                    .session(session_id)
+                    .map(|it| self.log.seal(&name, &(author, session, signed, it, &it.annex))),
+            )
+        };
+        let progress =
+            Progress { last: state.runs.last(), open_ms: self.log.time(state).open_ms, ..state.progress.clone() };
+        let mut records = vec![(Record::Progress, self.log.seal(&[Record::Progress as u8], &progress))];
+        records.extend(unwritten.runs.then(|| (Record::Runs, self.log.seal(&[Record::Runs as u8], &state.runs))));
+        // The deletions come first, since a session that was rebuilt has the same name.
+        let deleted = unwritten.damaged_sessions.iter().map(|name| (*name, None));
+        let sessions = deleted.chain(unwritten.sessions.iter().map(session)).collect();
+        Changes {
+            added: Vec::new(),
+            removed: unwritten.removed.clone(),
+            sessions,
+            records,
+            metadata: state.metadata,
+            values: Vec::new(),
+        }
+    }
+
+    fn cache(&self, written: Unwritten) {
+        let mut state = self.log.lock();
+        state.news.sessions.extend(written.sessions);
+        for (position, entry) in written.entries {
+            if let Entry::Message(message) = &entry
+                && let Some((id, number)) = message.id()
+            {
+                state.held.sessions.entry(id).and_modify(|session| _ = session.unwritten.remove(number));
+            }
+            state.pending_bytes -= entry.size() as u64;
+            if state.pending_messages.front() == Some(&position) {
+                state.pending_messages.pop_front();
+            }
+            // A repaired entry has an old position.
+            if position > state.cache.back().map_or(state.cached_after, |(last, _)| *last) {
+                state.cache_bytes += entry.size();
+                state.cache.push_back((position, entry));
+            }
+        }
+        state.evict(|state| state.cache_bytes > CACHE_BYTES);
+    }
+}
+
+impl Log {
+    /// Makes a cursor safe to save: a position that is not on disk is assigned anew after a crash. If the disk does not take the entries
+    /// up to the cursor, the result is the last position that it has. Blocks.
+    pub(crate) fn durable_cursor(self: &Arc<Self>, cursor: u64) -> u64 {
+        let on_disk = || self.status.borrow().on_disk;
+        if cursor > on_disk() {
+            Writer { log: self.clone() }.step();
+        }
+        cursor.min(on_disk())
+    }
+}
+
+impl State {
+    fn has_unwritten_data(&self) -> bool {
+        !self.unwritten.entries.is_empty() || !self.values.unwritten.is_empty()
+    }
+
+    /// Drops the oldest entries of the cache while the condition holds.
+    pub(super) fn evict(&mut self, is_due: impl Fn(&Self) -> bool) {
+        while is_due(self)
+            && let Some((position, entry)) = self.cache.pop_front()
+        {
+            (self.cached_after, self.cache_bytes) = (position, self.cache_bytes - entry.size());
+        }
+    }
+
+    /// The next process will find none of the messages. So the log holds none and takes none, which withdraws its confirmations.
+    fn withdraw(&mut self) {
+        self.is_replaced = true;
+        for (id, session) in &mut self.held.sessions {
+            session.declined = session.seen();
+            (session.numbers, session.trimmed, session.unwritten) = Default::default();
+            self.news.sessions.insert(*id);
+        }
+        (self.unwritten, self.pending_bytes, self.metadata.bytes) = Default::default();
+        self.pending_messages.clear();
+        self.values.unwritten.clear();
+    }
+}

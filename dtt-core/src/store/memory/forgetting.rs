@@ -1,0 +1,91 @@
+//! Bounds the number of sessions that a log remembers after it has trimmed all of their messages.
+//!
+//! One time, the *horizon*, replaces the sessions that are forgotten. None of them has begun or sent a message after it. The log takes no
+//! message that may belong to one of them, so no message is stored twice.
+
+use super::{entry::Stored, log_index::Coverage};
+use crate::{
+    base::{ids::SessionId, timeline::Millis},
+    store::proto::{Held, Session},
+    wire::v2::replication::MAX_AGE,
+};
+
+impl Coverage {
+    /// A time in the future shows that the clock was set back. It must not make the log refuse every new message.
+    pub(crate) fn horizon(&self, now: Millis) -> Option<Millis> {
+        self.forgotten.map(|(.., time)| time).filter(|time| *time <= now)
+    }
+}
+
+impl Held {
+    /// The log may have had and forgotten the messages of a session before this number.
+    pub(crate) fn uncertain_end(&self, id: &SessionId, horizon: Option<Millis>) -> u64 {
+        if horizon < Some(as_time(id.session)) {
+            return 0;
+        }
+        self.session(id).and_then(Session::first_stored).unwrap_or(u64::MAX)
+    }
+
+    /// Declines a message that the log may have had and forgotten. Returns its session if it has done so.
+    pub(crate) fn refuse_forgotten(
+        &mut self,
+        message: &Stored,
+        published: Millis,
+        horizon: Option<Millis>,
+    ) -> Option<SessionId> {
+        let horizon = horizon?;
+        let (id, number) = message.id()?;
+        let sent_ms = message.read()?.head.sent_ms;
+        if as_time(sent_ms) > horizon || number >= self.uncertain_end(&id, Some(horizon)) {
+            return None;
+        }
+        let session = self.sessions.entry(id).or_default();
+        session.refuse(number);
+        // When this record is forgotten in turn, the horizon covers the age that peers claim, and the message is not requested again.
+        session.annex.timeline.note(number + 1, published);
+        Some(id)
+    }
+
+    /// Records those of these numbers as reported that the log may have had and forgotten, so that no gap names them. Returns whether
+    /// there were any.
+    pub(crate) fn skip_forgotten(&mut self, id: &SessionId, first: u64, end: u64, horizon: Option<Millis>) -> bool {
+        let end = end.min(self.uncertain_end(id, horizon));
+        if first >= end {
+            return false;
+        }
+        let session = self.sessions.entry(*id).or_default();
+        let unreported = session.unreported(first, end);
+        session.missed = session.missed.with(&unreported);
+        !unreported.is_empty()
+    }
+
+    /// The sessions without entries, each with the time that the horizon has to cover. The oldest comes first.
+    pub(crate) fn empty_sessions(&self) -> Vec<(Millis, SessionId)> {
+        let mut empty = Vec::new();
+        for (id, session) in self.sessions.iter().filter(|(_, session)| session.is_emptied()) {
+            let stamped = as_time(id.session.max(session.annex.sent_ms));
+            empty.push((session.annex.timeline.last().map_or(stamped, |published| published.max(stamped)), *id));
+        }
+        empty.sort_unstable();
+        empty
+    }
+
+    /// Drops one of the [`Held::empty_sessions`], and moves the horizon to its time.
+    pub(crate) fn forget(
+        &mut self,
+        (time, id): (Millis, SessionId),
+        coverage: &mut Coverage,
+        now: Millis,
+    ) -> Option<Session> {
+        let session = self.sessions.remove(&id)?;
+        let time = time.min(now);
+        if coverage.horizon(now) <= Some(time) {
+            coverage.forgotten = Some((id, session.next(), time));
+        }
+        Some(session)
+    }
+}
+
+fn as_time(unix_ms: u64) -> Millis {
+    unix_ms.min(MAX_AGE) as Millis
+}

@@ -1,0 +1,98 @@
+//! The store that every member has: in memory, and with `log.path` also on disk.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{log_index::LogIndex, recent::MemoryStore};
+use crate::{
+    base::{ids::SessionId, ranges::Ranges},
+    store::proto::{Held, Receipts, Session},
+};
+
+#[derive(Debug)]
+pub(crate) struct Store {
+    pub(crate) memory: MemoryStore,
+    pub(crate) log: Option<Arc<dyn LogIndex>>,
+    /// The receipts of this node's sessions, if there is no log to keep them.
+    receipts: BTreeMap<SessionId, Receipts>,
+}
+
+impl Store {
+    pub(crate) fn new(memory: MemoryStore, log: Option<Arc<dyn LogIndex>>) -> Self {
+        Self { memory, log, receipts: BTreeMap::new() }
+    }
+
+    /// Reads the log's index. The default if there is no log.
+    pub(crate) fn read_log<T: Default>(&self, read: impl FnOnce(&Held) -> T) -> T {
+        let Some(log) = &self.log else { return T::default() };
+        let mut read = Some(read);
+        let mut result = None;
+        log.inspect(&mut |held| result = read.take().map(|read| read(held)));
+        result.unwrap_or_default()
+    }
+
+    /// Reads the log's index of a session. The default if there is none.
+    pub(crate) fn logged<T: Default>(&self, id: &SessionId, read: impl FnOnce(&Session) -> T) -> T {
+        self.read_log(|held| held.session(id).map(read).unwrap_or_default())
+    }
+
+    /// What survives a loss of power.
+    pub(crate) fn durable(&self, id: &SessionId) -> Ranges {
+        self.logged(id, |it| it.numbers.without(&it.unwritten))
+    }
+
+    /// What can be sent to others now.
+    pub(crate) fn held(&self, id: &SessionId) -> Ranges {
+        self.memory.numbers(id).with(&self.durable(id))
+    }
+
+    /// The numbers before `end` that a log would still take.
+    pub(crate) fn holes(&self, id: &SessionId, end: u64) -> Ranges {
+        Ranges::of(0, if self.log.is_some() { end } else { 0 }).without(&self.logged(id, Session::seen))
+    }
+
+    /// Whether there is a log that would take this message.
+    pub(crate) fn takes(&self, id: &SessionId, number: u64) -> bool {
+        self.log.is_some() && !self.logged(id, |it| !it.wants(number) || it.declined.contains(number))
+    }
+
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.log.as_ref().is_none_or(|log| log.has_capacity())
+    }
+
+    /// This node begins a session. A log notes that itself when it takes the first message.
+    pub(crate) fn begin_receipts(&mut self, id: SessionId) {
+        if self.log.is_none() {
+            self.receipts.insert(id, Receipts { answered: Some(0), ..Receipts::default() });
+        }
+    }
+
+    pub(crate) fn read_receipts<T>(&self, id: &SessionId, read: impl Fn(&Receipts) -> T) -> T {
+        let found = match self.log {
+            Some(_) => self.logged(id, |it| Some(read(&it.annex.receipts))),
+            None => self.receipts.get(id).map(&read),
+        };
+        found.unwrap_or_else(|| read(&Receipts::default()))
+    }
+
+    pub(crate) fn update_receipts(&mut self, id: &SessionId, mut update: impl FnMut(&mut Receipts)) {
+        match &self.log {
+            Some(log) => log.update_receipts(id, &mut update),
+            None => update(self.receipts.entry(*id).or_default()),
+        }
+    }
+
+    /// Whether a session was published through this store, under whichever key.
+    pub(crate) fn has_published(&self, id: &SessionId) -> bool {
+        self.read_receipts(id, |receipts| receipts.answered.is_some())
+    }
+
+    /// The sessions that were published through this store, each with its first number that no `sync` has answered for.
+    pub(crate) fn answered(&self) -> BTreeMap<SessionId, u64> {
+        if self.log.is_none() {
+            return self.receipts.iter().filter_map(|(id, it)| Some((*id, it.answered?))).collect();
+        }
+        self.read_log(|held| {
+            held.sessions.iter().filter_map(|(id, it)| Some((*id, it.annex.receipts.answered?))).collect()
+        })
+    }
+}

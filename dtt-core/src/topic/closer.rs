@@ -1,0 +1,88 @@
+//! Asks a topic's task to close the topic, and watches it do so.
+
+use futures_util::FutureExt;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::parts::Parts;
+use crate::{
+    base::{closing::Stages, error::Result},
+    wire::TopicId,
+};
+
+/// How far closing has come. The topic is closed when the channel is.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// Whether the topic has stopped waiting for its peers.
+    pub(super) is_drained: bool,
+    /// Set when the log has closed.
+    pub(super) log: Option<Result<()>>,
+}
+
+/// Closes one topic. It does not keep the topic alive, and still works after the topic's last handle is gone.
+#[derive(Debug, Clone)]
+pub(crate) struct Closer {
+    pub(crate) id: TopicId,
+    /// Canceled when closing begins.
+    pub(super) requested: CancellationToken,
+    /// Canceling it stops the topic at once.
+    token: CancellationToken,
+    has_log: bool,
+    progress: watch::Receiver<Progress>,
+}
+
+impl Closer {
+    /// The sender is for the topic's task. If that never starts, the topic counts as closed.
+    pub(crate) fn new(parts: &Parts) -> (Self, watch::Sender<Progress>) {
+        let context = &parts.discovery.context;
+        let (sender, progress) = watch::channel(Progress::default());
+        let closer = Self {
+            id: *context.keys.topic_id(),
+            requested: parts.token.child_token(),
+            token: parts.token.clone(),
+            has_log: context.config.log().path().is_some(),
+            progress,
+        };
+        (closer, sender)
+    }
+
+    /// Begins to close the topic, if nobody has.
+    pub(crate) fn begin(&self) -> Stages {
+        let has_open_log = self.has_open_log();
+        self.requested.cancel();
+        let closer = self.clone();
+        let peers = async move {
+            let _stops = closer.token.clone().drop_guard();
+            closer.drained().await;
+        };
+        let closer = self.clone();
+        let log = async move { if has_open_log { closer.log_closed().await } else { Ok(()) } };
+        Stages { peers: peers.boxed(), log: log.boxed(), has_open_log, queues: self.clone().closed().boxed() }
+    }
+
+    /// Whether closing has begun, or is over.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.requested.is_cancelled()
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.progress.has_changed().is_err()
+    }
+
+    fn has_open_log(&self) -> bool {
+        self.has_log && !self.is_closed() && self.progress.borrow().log.is_none()
+    }
+
+    pub(crate) async fn drained(mut self) {
+        let _ = self.progress.wait_for(|progress| progress.is_drained).await;
+    }
+
+    async fn log_closed(mut self) -> Result<()> {
+        let _ = self.progress.wait_for(|progress| progress.log.is_some()).await;
+        self.progress.borrow().log.clone().unwrap_or(Ok(()))
+    }
+
+    pub(crate) async fn closed(mut self) {
+        while self.progress.changed().await.is_ok() {}
+    }
+}

@@ -1,0 +1,112 @@
+//! How long closing takes, and what it has done by then.
+
+use dtt_core::{Event, Ticket};
+use tokio::time::sleep;
+
+use crate::{machine::lock, script::*, world::*};
+
+async fn set(member: &Member, key: &'static str) {
+    member.call(move |topic| async move { topic.set(key, "on").await.unwrap() }).await;
+}
+
+#[test]
+fn closing_beside_a_silent_neighbor_returns_within_the_configured_time() {
+    simulate(async |mut world| {
+        for (close_timeout, whole_node) in [(2_000, true), (2_000, false), (300, true), (20_000, false)] {
+            let mut machine = Machine::new(&mut world);
+            machine.close_timeout = seconds(close_timeout as f64 / 1000.0);
+            let [neighbor] = world.swarm().await;
+            let member = machine.start().await.meet(&neighbor).await;
+            set(&member, "door").await;
+            machine.set_cut_off(true);
+            member.publish(numbered(0..1, 200_000)).await;
+            set(&member, "lamp").await;
+            assert_within(millis(member.close(whole_node)).await, close_timeout / 10..close_timeout);
+            assert_eq!(member.topic.state(), None);
+            machine.set_cut_off(false);
+        }
+    });
+}
+
+#[test]
+fn a_dial_that_nobody_answers_does_not_hold_up_closing_and_the_neighbor_is_told() {
+    simulate(async |mut world| {
+        let [neighbor] = world.swarm().await;
+        let mut machine = Machine::new(&mut world);
+        machine.close_timeout = seconds(30.0);
+        let member = machine.start().await.meet(&neighbor).await;
+        let gone = world.peer().await.join(&Ticket::random()).await;
+        gone.kill();
+        member.call(|topic| async move { topic.join_peers([gone.peer.node.addr()]).await.unwrap() }).await;
+        // The grace period of 250 ms and nine round trips, in which a lost notice can be sent again.
+        assert_within(millis(member.close(true)).await, 0..800);
+        sleep(seconds(0.2)).await;
+        assert!(neighbor.topic.neighbors().is_empty());
+    });
+}
+
+#[test]
+fn closing_waits_for_a_slow_disk_beyond_its_time_and_then_has_the_log() {
+    simulate(async |mut world| {
+        for whole_node in [true, false] {
+            let mut machine = Machine::new(&mut world);
+            machine.close_timeout = seconds(0.1);
+            let member = machine.found().await;
+            lock(&machine.disk).is_slow = true;
+            member.publish(numbered(0..5, 4)).await;
+            assert_within(millis(member.close(whole_node)).await, 200..10_000);
+            assert_eq!(Vec::from_iter(lock(&machine.disk).paths().cloned()), [std::path::Path::new("/log")]);
+            lock(&machine.disk).is_slow = false;
+            assert_eq!(machine.durable(&member.ticket()).await, [0, 1, 2, 3, 4]);
+        }
+    });
+}
+
+#[test]
+fn a_full_disk_is_reported_by_the_first_close_only() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let member = machine.found().await;
+        member.publish(numbered(0..1, 1000)).await;
+        lock(&machine.disk).is_full = true;
+        lock(&machine.disk).is_copy_on_write = true;
+        for is_first in [true, false] {
+            let node = member.peer.node.clone();
+            let closed = member.peer.run(async move { node.begin_close().wait().await }).await;
+            assert_eq!((closed.are_peers_told, closed.log.is_err()), (true, is_first));
+        }
+    });
+}
+
+#[test]
+fn dropping_the_last_handles_hands_over_the_last_write() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let job = world.peer().await.meet(&keeper).await;
+        set(&job, "lamp").await;
+        job.peer.clone().run(async move { drop(job) }).await;
+        sleep(seconds(2.0)).await;
+        assert_eq!(keeper.topic.local_values("#").unwrap().len(), 1);
+        assert!(keeper.topic.neighbors().is_empty());
+    });
+}
+
+#[test]
+fn a_join_right_after_closing_has_begun_gets_a_topic_that_works() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let [neighbor] = world.swarm().await;
+        let mut member = machine.meet(&neighbor).await;
+        for number in 0..4 {
+            member.publish(numbered(number..number + 1, 4)).await;
+            let Member { peer, topic } = member;
+            if number % 2 == 0 {
+                topic.begin_close();
+            }
+            drop(topic);
+            member = peer.meet_with(&neighbor, with_log()).await;
+        }
+        let stored = member.stored_after(0).await;
+        assert!(stored.len() == 4 && stored.iter().all(|event| matches!(event, Event::Received(_))), "{stored:?}");
+    });
+}
