@@ -23,7 +23,9 @@ LEAF = "delivery.publish_only=true"
 PERIOD = 10
 #: Seconds in which the idle traffic is counted.
 IDLE = 20
-CERTIFICATE = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=rivals -keyout key.pem -out cert.pem"
+CERTIFICATE = (
+    "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=rivals -keyout key.pem -out cert.pem"
+)
 
 
 def start(world: World, system: str, number: int) -> Host:

@@ -93,7 +93,8 @@ class Commands:
 
     async def serve_dht(self) -> None:
         dtt = importlib.import_module("dtt")
-        self.node = await dtt.Node(node_config(f"{NET}3", "dht.bootstrap=none,dht.server_mode=true,dht.port=6881")).__aenter__()
+        config = node_config(f"{NET}3", "dht.bootstrap=none,dht.server_mode=true,dht.port=6881")
+        self.node = await dtt.Node(config).__aenter__()
         self.topic = await self.node.join(dtt.Ticket.create())
 
     async def keep(self, log: str) -> str:
