@@ -52,9 +52,28 @@ pub(super) struct Backlog {
     busy: BTreeSet<SessionId>,
     /// Each reader of each queue, by the time of its last progress. So a silent neighbor costs no scan of all sessions.
     by_progress: BTreeSet<(Millis, SessionId, PeerId)>,
+    ranking: Ranking,
     bytes: u64,
     /// Bytes of all messages so far.
     pub(super) total: u64,
+}
+
+/// What a full backlog has to know of all its queues. It follows each change of a queue, so that no message costs a scan of them.
+#[derive(Debug, Default)]
+struct Ranking {
+    /// The neighbors whose lag the ranks count. Time changes who is waited for, so this may be outdated.
+    awaited: Vec<(PeerId, Flow)>,
+    /// The last one is trimmed first.
+    queues: BTreeSet<(Rank, SessionId)>,
+    /// The sum of the queues' awaited lags.
+    lag: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// The queue's bytes that nobody is waited for, or that a log has too.
+    spare: u64,
+    bytes: u64,
 }
 
 #[derive(Debug)]
@@ -81,6 +100,9 @@ struct Queue {
     readers: BTreeMap<PeerId, (Position, Millis)>,
     /// Whether gossip may have skipped any of it for a slow neighbor. That neighbor then has to fetch the rest, however little it is.
     may_be_skipped: bool,
+    /// What the [`Ranking`] has of this queue.
+    rank: Rank,
+    ranked_lag: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -116,6 +138,14 @@ impl Queue {
         self.lag(peer) + self.next_of(peer).map_or(0, |entry| self.large - entry.large)
     }
 
+    /// The lag of the slowest of these neighbors. One that gets no gossip has not asked the cache for large payloads yet.
+    fn greatest_lag(&self, neighbors: impl Iterator<Item = (PeerId, Flow)>) -> u64 {
+        #[cfg(test)]
+        tests::VISITS.set(tests::VISITS.get() + 1);
+        let lag = |(peer, flow)| if flow == Flow::Fetching { self.lag_with_large(&peer) } else { self.lag(&peer) };
+        neighbors.map(lag).max().unwrap_or(0)
+    }
+
     /// The offset of a later number. It is interpolated where the entries are gone.
     fn offset_of(&self, from: Position, number: u64) -> u64 {
         let to = self.entries.get(self.index_of(number)).map_or(self.end, |entry| entry.position);
@@ -142,6 +172,7 @@ impl Backlog {
             queues: BTreeMap::new(),
             busy: BTreeSet::new(),
             by_progress: BTreeSet::new(),
+            ranking: Ranking::default(),
             bytes: 0,
             total: 0,
         }
@@ -200,20 +231,47 @@ impl Backlog {
         }
         self.bytes += size;
         queue.may_be_skipped |= self.bytes > SLACK as u64;
-        self.trim(now);
+        self.rank(id);
+        self.update_awaited(now);
+        self.trim();
     }
 
     /// Drops first what nobody is waited for. Light sessions may take the rest beyond the window.
-    fn trim(&mut self, now: Millis) {
-        while self.bytes > self.window {
-            let needed =
-                |queue| if self.waits && self.retention == self.window { self.awaited_lag(now, queue) } else { 0 };
-            let ranks = self.queues.iter().map(|(id, it)| (it.bytes.saturating_sub(needed(it)), it.bytes, *id));
-            let Some((_, _, id)) = ranks.max().filter(|(spare, ..)| *spare > 0 || self.bytes > 2 * self.window) else {
-                return;
-            };
+    fn trim(&mut self) {
+        while self.bytes > self.window
+            && let Some((rank, id)) = self.ranking.queues.last().copied()
+            && (rank.spare > 0 || self.bytes > 2 * self.window)
+        {
             self.bytes -= self.queues.get_mut(&id).map_or(0, Queue::pop);
+            self.rank(id);
         }
+    }
+
+    /// Enters a queue's present state into the ranking.
+    fn rank(&mut self, id: SessionId) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        let lag = queue.greatest_lag(self.ranking.awaited.iter().copied());
+        self.ranking.lag = self.ranking.lag - queue.ranked_lag + lag;
+        queue.ranked_lag = lag;
+        let needed = if self.waits && self.retention == self.window { lag } else { 0 };
+        self.ranking.queues.remove(&(queue.rank, id));
+        queue.rank = Rank { spare: queue.bytes.saturating_sub(needed), bytes: queue.bytes };
+        self.ranking.queues.insert((queue.rank, id));
+    }
+
+    /// Ranks all queues anew if other neighbors are waited for than before. A backlog with much room leaves that for later.
+    fn update_awaited(&mut self, now: Millis) {
+        if !self.waits || self.bytes < self.window / 2 || self.is_ranking_current(now) {
+            return;
+        }
+        self.ranking.awaited = self.awaited(now).collect();
+        for id in self.queues.keys().copied().collect::<Vec<_>>() {
+            self.rank(id);
+        }
+    }
+
+    fn is_ranking_current(&self, now: Millis) -> bool {
+        self.awaited(now).eq(self.ranking.awaited.iter().copied())
     }
 
     /// A neighbor has delivered or given up all before `settled`.
@@ -259,18 +317,30 @@ impl Backlog {
         let Some(queue) = self.queues.get_mut(id) else { return };
         let first = queue.readers.values().map(|(position, _)| position.number).min();
         self.bytes -= (0..queue.index_of(first.unwrap_or(u64::MAX))).map(|_| queue.pop()).sum::<u64>();
-        if first.is_none() {
-            self.queues.remove(id);
-            self.busy.remove(id);
+        if first.is_some() {
+            return self.rank(*id);
         }
+        self.ranking.queues.remove(&(queue.rank, *id));
+        self.ranking.lag -= queue.ranked_lag;
+        self.queues.remove(id);
+        self.busy.remove(id);
     }
 
-    /// The lag of the slowest neighbor that is waited for. One that gets no gossip has not asked the cache for large payloads yet.
+    /// The neighbors that are waited for.
+    fn awaited(&self, now: Millis) -> impl Iterator<Item = (PeerId, Flow)> {
+        self.neighbors.iter().filter(move |(_, it)| now < it.deadline).map(|(peer, it)| (*peer, it.flow))
+    }
+
     fn awaited_lag(&self, now: Millis, queue: &Queue) -> u64 {
-        let lag = |(peer, it): (_, &Neighbor)| {
-            if it.flow == Flow::Fetching { queue.lag_with_large(peer) } else { queue.lag(peer) }
-        };
-        self.neighbors.iter().filter(|(_, it)| now < it.deadline).map(lag).max().unwrap_or(0)
+        queue.greatest_lag(self.awaited(now))
+    }
+
+    /// The sum of all queues' awaited lags.
+    fn total_awaited_lag(&self, now: Millis) -> u64 {
+        if self.is_ranking_current(now) {
+            return self.ranking.lag;
+        }
+        self.queues.values().map(|queue| self.awaited_lag(now, queue)).sum()
     }
 
     /// The lag of the fastest neighbor that takes anything.
@@ -285,8 +355,7 @@ impl Backlog {
         else {
             return true;
         };
-        self.awaited_lag(now, queue) < limit / 4 / self.queues.len() as u64
-            || self.queues.values().map(|it| self.awaited_lag(now, it)).sum::<u64>() < limit
+        self.awaited_lag(now, queue) < limit / 4 / self.queues.len() as u64 || self.total_awaited_lag(now) < limit
     }
 
     pub(super) fn may_deliver(&self, now: Millis, id: &SessionId) -> bool {
@@ -382,6 +451,7 @@ impl Backlog {
             }
             self.neighbors.entry(*peer).and_modify(|neighbor| neighbor.flow = *flow);
         }
+        self.update_awaited(now);
         changes
     }
 }
@@ -392,7 +462,16 @@ fn slack() -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
+
     use super::*;
+
+    thread_local! {
+        /// How often the lag of a queue was computed.
+        pub(super) static VISITS: Cell<u64> = const { Cell::new(0) };
+    }
 
     const ID: SessionId = SessionId { author: [0; 32], session: 1, signed: true };
     const FAST: PeerId = [1; 32];
@@ -447,6 +526,71 @@ mod tests {
         assert_eq!((backlog.queues.len(), backlog.by_progress.len(), backlog.busy.len()), (500, 1000, 0));
         backlog.remove_neighbor(&FAST);
         assert_eq!((backlog.queues.len(), backlog.by_progress.len()), (500, 500));
+    }
+
+    #[test]
+    fn a_message_in_a_full_backlog_visits_a_few_queues_however_many_a_silent_neighbor_lacks() {
+        const SESSIONS: u64 = 1500;
+        let message = Stored::new(&vec![0; 16 << 10].into(), &Bytes::new(), false);
+        // The silent neighbor is waited for during its first 4 s.
+        for ms_per_session in [0, 10] {
+            let mut backlog = with(0);
+            VISITS.set(0);
+            for session in 0..SESSIONS {
+                let now = session as Millis * ms_per_session;
+                let id = SessionId { session, ..ID };
+                for number in 0..2 {
+                    backlog.push(now, id, number, message.clone());
+                    backlog.may_deliver(now, &id);
+                }
+                backlog.acknowledge(now, &FAST, id, 2);
+            }
+            assert!(backlog.bytes < backlog.total && backlog.queues.len() as u64 == SESSIONS);
+            assert!(VISITS.get() < 10 * SESSIONS, "{} visits", VISITS.get());
+        }
+    }
+
+    #[test]
+    fn the_ranking_equals_a_scan_of_all_queues() {
+        let mut rng = StdRng::seed_from_u64(1);
+        let content = Bytes::from(vec![0; 1 << 20]);
+        let mut backlog = with(0);
+        let mut ends = [0_u64; 8];
+        let mut now = 0;
+        let mut compared = 0;
+        for _ in 0..3000 {
+            now += rng.random_range(0..400);
+            let session = rng.random_range(0..ends.len());
+            let id = SessionId { session: session as u64, ..ID };
+            let peer = if rng.random_ratio(1, 8) { SLOW } else { FAST };
+            match rng.random_range(0..100) {
+                0 => {
+                    backlog.remove_neighbor(&peer);
+                    backlog.add_neighbor(peer);
+                }
+                1..10 => _ = backlog.run(now),
+                10..40 => backlog.acknowledge(now, &peer, id, ends[session].saturating_sub(rng.random_range(0..3))),
+                _ => {
+                    let envelope = content.slice(..rng.random_range(0..content.len()));
+                    let payload = rng.random_ratio(1, 4).then(|| content.clone());
+                    backlog.push(now, id, ends[session], Stored { envelope, payload, replayed: false, late: false });
+                    ends[session] += 1;
+                }
+            }
+            let mut ranks = BTreeSet::new();
+            let mut total = 0;
+            for (id, queue) in &backlog.queues {
+                let lag = backlog.awaited_lag(now, queue);
+                ranks.insert((Rank { spare: queue.bytes.saturating_sub(lag), bytes: queue.bytes }, *id));
+                total += lag;
+            }
+            assert_eq!(backlog.total_awaited_lag(now), total);
+            if backlog.is_ranking_current(now) {
+                assert_eq!(backlog.ranking.queues, ranks);
+                compared += 1;
+            }
+        }
+        assert!(compared > 1000, "{compared}");
     }
 
     #[test]
