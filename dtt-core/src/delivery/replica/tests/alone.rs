@@ -8,6 +8,7 @@ mod fleet;
 mod index;
 mod joining;
 mod ledger;
+mod lifetimes;
 mod links;
 mod node;
 mod parts;
