@@ -106,7 +106,8 @@ impl Transport for quic::Connection {
         Counters {
             acks: rx.acks + rx.path_acks,
             received: rx.stream + rx.datagram + rx.ping,
-            sent: tx.stream + tx.datagram + tx.ping,
+            // While a packet is unacknowledged, QUIC probes with IMMEDIATE_ACK. It repeats the stream's data only after an answer.
+            sent: tx.stream + tx.datagram + tx.ping + tx.immediate_ack,
             datagrams: tx.datagram,
             stream: rx.stream + tx.stream,
         }
