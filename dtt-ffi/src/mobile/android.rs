@@ -1,4 +1,4 @@
-//! Android tells the system's DNS servers only by Java. Without it, the names of relays are resolved by `getaddrinfo`.
+//! The application's `Context`, for the dependencies that ask Android by Java. dtt resolves names by `getaddrinfo`, which needs none.
 
 use std::{ffi::c_void, ptr, sync::Once};
 

@@ -1,6 +1,7 @@
 //! iOS has hardly anything of macOS's framework SystemConfiguration, and the App Store refuses apps that call the rest. Some
 //! dependencies do so, to read the system's DNS servers and the kinds of interfaces. These functions take the framework's place and
-//! say that nothing is known: names of relays are then resolved by `getaddrinfo`. `tools/dist/xcframework` looks whether one is missing.
+//! say that nothing is known. dtt does not need the DNS servers, since it resolves names by `getaddrinfo`. `tools/dist/xcframework` looks
+//! whether a function is missing.
 
 #![allow(non_snake_case, non_upper_case_globals)]
 

@@ -7,7 +7,7 @@ import java.util.concurrent.atomic.AtomicReference
 import java.util.function.Consumer
 
 /**
- * Android tells the system's DNS servers and network changes only to who has a `Context`. The AAR gives it to the library when the
+ * Android reports network changes only to who has a `Context`. The AAR gives it to the library when the
  * application's main process starts. Without it, changes of the network are noticed late.
  */
 public object Android {
