@@ -411,6 +411,7 @@ async fn maintain(node: Weak<Inner>) {
         sleep(SWEEP_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         node.connections.close_unused(&node.usage);
+        node.endpoint.set_has_indirect_connection(node.connections.has_indirect());
         if sleeps.was_long() {
             tracing::debug!(target: "dtt::node", "the machine has slept");
             node.network_changed().await;

@@ -105,6 +105,12 @@ impl Connections {
         self.lock().iter().filter_map(Watched::open).filter(depends).collect()
     }
 
+    /// Whether some connection, of any protocol, has no direct path.
+    pub(crate) fn has_indirect(&self) -> bool {
+        let is_direct = |connection: Connection| connection.paths().iter().any(|path| path.remote.is_ip());
+        !self.lock().iter().filter_map(Watched::open).all(is_direct)
+    }
+
     /// Closes connections that are of no use to the gossip layer.
     pub(crate) fn close_unused(&self, usage: &PeerUsage) {
         let now = Instant::now();

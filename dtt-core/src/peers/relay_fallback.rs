@@ -157,8 +157,13 @@ async fn is_broken(
     }
 }
 
-/// Waits until the peer answers through a relay.
+/// Waits until the peer answers through a relay. The break may have cut this node's own connection to the relay too. The peer's ping and
+/// the next dial both need that connection, so it is renewed meanwhile.
 async fn relay_works(peers: &Peers, peer: EndpointId) {
+    tokio::join!(Box::pin(peers.endpoint().probe_home_relay()), ping_until_answered(peers, peer));
+}
+
+async fn ping_until_answered(peers: &Peers, peer: EndpointId) {
     loop {
         match peers.addresses().ping_through_relay(peer).await {
             Ok(()) => return,

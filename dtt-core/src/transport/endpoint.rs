@@ -10,18 +10,24 @@ use std::{
 
 use futures_util::{
     StreamExt,
-    future::BoxFuture,
+    future::{BoxFuture, ready},
     stream::{self, BoxStream},
 };
 use iroh::{
-    Endpoint, EndpointAddr, EndpointId, RelayUrl, SecretKey, TransportAddr, Watcher,
+    Endpoint, EndpointAddr, EndpointId, RelayUrl, SecretKey, Watcher,
     endpoint::{RelayStatus, RemoteInfo},
 };
 use iroh_gossip::net::GOSSIP_ALPN;
 
-use super::{ports::Ports, relay::RelayAccess, relay_fault::Fault};
+use super::{
+    outside_addresses::OutsideAddresses, ports::Ports, relay::RelayAccess, relay_choice::RELAY_PROBE_ALPN,
+    relay_fault::Fault, timers,
+};
 use crate::{
-    base::{connection::Connection, mode::NodeMode, platform::HAS_UDP, sync::Unpoisoned},
+    base::{
+        connection::Connection, mode::NodeMode, platform::HAS_UDP, random::generate_secret_key, sync::Unpoisoned,
+        time::timeout,
+    },
     transport::platform,
 };
 
@@ -38,8 +44,7 @@ struct Inner {
     secret_key: SecretKey,
     held: Mutex<Held>,
     mode: NodeMode,
-    /// The address outside the NAT. iroh has it a moment later.
-    external: Mutex<Option<SocketAddr>>,
+    outside: OutsideAddresses,
     /// A program's own endpoint has none.
     relays: OnceLock<RelayAccess>,
     /// Only a simulated node has one.
@@ -72,7 +77,7 @@ impl From<Endpoint> for SharedEndpoint {
             secret_key,
             held: Mutex::new(Held::Open(endpoint, ports)),
             mode: NodeMode::default(),
-            external: Mutex::default(),
+            outside: OutsideAddresses::default(),
             relays: OnceLock::new(),
             dialer: None,
         }))
@@ -88,7 +93,7 @@ impl SharedEndpoint {
             secret_key,
             held: Held::Gone(address).into(),
             mode: NodeMode::default(),
-            external: Mutex::default(),
+            outside: OutsideAddresses::default(),
             relays: OnceLock::new(),
             dialer: Some(dialer),
         }))
@@ -126,7 +131,7 @@ impl SharedEndpoint {
     pub(crate) fn release(&self) -> Option<Endpoint> {
         let mut held = self.held();
         let last = match &*held {
-            Held::Open(endpoint, _) => endpoint.addr(),
+            Held::Open(endpoint, _) => self.0.outside.add_to(endpoint.addr()),
             Held::Suspended(last) => last.clone(),
             Held::Gone(_) => return None,
         };
@@ -139,7 +144,7 @@ impl SharedEndpoint {
     /// Where it can be reached, or could be last. The relay's URL has its token, so this is for the members of topics alone.
     pub(crate) fn addr(&self) -> EndpointAddr {
         let own = match &*self.held() {
-            Held::Open(endpoint, _) => self.with_external(endpoint.addr()),
+            Held::Open(endpoint, _) => self.0.outside.add_to(endpoint.addr()),
             Held::Suspended(last) | Held::Gone(last) => last.clone(),
         };
         self.with_token(own)
@@ -160,19 +165,21 @@ impl SharedEndpoint {
         self.with_token(relays.into_iter().flatten().fold(own, EndpointAddr::with_relay_url))
     }
 
-    pub(super) fn set_external(&self, address: Option<SocketAddr>) {
-        *self.0.external.lock().unpoisoned() = address;
+    pub(super) fn outside(&self) -> &OutsideAddresses {
+        &self.0.outside
     }
 
-    /// The external address counts only while the machine is on some network.
-    fn with_external(&self, mut own: EndpointAddr) -> EndpointAddr {
-        if let Some(external) = *self.0.external.lock().unpoisoned() {
-            own.addrs.remove(&TransportAddr::Ip(external));
-            if own.ip_addrs().any(|address| !address.ip().is_loopback()) {
-                own.addrs.insert(TransportAddr::Ip(external));
-            }
+    /// A new address ends a pause of address discovery, so iroh gets it and the watchers of the node's address see it.
+    pub(super) fn set_external(&self, address: Option<SocketAddr>) {
+        if self.0.outside.external() != address {
+            self.0.outside.set_external(address);
+            self.refresh_addresses();
         }
-        own
+    }
+
+    /// While some connection runs through a relay or a tunnel, iroh keeps the outside addresses for hole punching.
+    pub(crate) fn set_has_indirect_connection(&self, has_one: bool) {
+        self.0.outside.set_has_indirect_connection(has_one);
     }
 
     /// Follows [`SharedEndpoint::addr`] until the endpoint has gone. If another one takes its place, this follows that one.
@@ -180,8 +187,16 @@ impl SharedEndpoint {
         if self.0.dialer.is_some() {
             return stream::iter([self.addr()]).chain(stream::pending()).boxed();
         }
-        let (shared, watches) = (self.clone(), self.each(|endpoint| endpoint.watch_addr().stream().boxed()));
-        watches.map(move |own| shared.with_token(shared.with_external(own))).boxed()
+        let shared = self.clone();
+        let mut last = None;
+        let watches = self.each(|endpoint| endpoint.watch_addr().stream().enumerate().boxed());
+        let changes = watches.filter_map(move |(index, own)| {
+            let own = shared.with_token(shared.0.outside.add_to(own));
+            // iroh also reports it when an outside address is withheld. The first address of each endpoint counts as a change.
+            let before = last.replace(own.clone());
+            ready((index == 0 || before != last).then_some(own))
+        });
+        changes.boxed()
     }
 
     /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
@@ -210,9 +225,18 @@ impl SharedEndpoint {
     /// Keeps the node at a relay that works. `left` is told a failed relay once another one has taken its place.
     pub(crate) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
         if let Some(access) = self.0.relays.get() {
-            let external = || *self.0.external.lock().unpoisoned();
-            self.between_suspensions(|| access.choice.run(|| self.get(), external, &left)).await;
+            self.between_suspensions(|| access.choice.run(|| self.get(), &self.0.outside, &left)).await;
         }
+    }
+
+    /// Makes iroh send on its connection to the home relay. If the router has changed its address, the relay answers with a reset, and iroh
+    /// reconnects at once. iroh 1.4 has no call for that, so this dials a key that nobody has.
+    pub(crate) async fn probe_home_relay(&self) {
+        let Some(endpoint) = self.get() else { return };
+        let Some(home) = endpoint.addr().relay_urls().next().cloned() else { return };
+        let nobody = EndpointAddr::new(generate_secret_key().public()).with_relay_url(home);
+        // No answer can come.
+        let _ = timeout(timers::HOME_RELAY_PROBE_TIME, endpoint.connect(nobody, RELAY_PROBE_ALPN)).await;
     }
 
     /// Why the first relay cannot be used, if the node is connected to none.
@@ -240,10 +264,14 @@ impl SharedEndpoint {
         Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
     }
 
-    pub(crate) async fn network_change(&self) {
+    fn refresh_addresses(&self) {
         if let Some(access) = self.relays() {
             access.choice.refresh_addresses();
         }
+    }
+
+    pub(crate) async fn network_change(&self) {
+        self.refresh_addresses();
         if let Some(endpoint) = self.get() {
             endpoint.network_change().await;
         }

@@ -16,6 +16,8 @@ mod limits;
 #[cfg(not(target_family = "wasm"))]
 mod link_local;
 mod nat;
+mod outside_addresses;
+mod path_selection;
 #[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
 pub(crate) mod platform;
 mod port_mapping;

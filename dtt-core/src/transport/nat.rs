@@ -1,6 +1,7 @@
 //! The NAT in front of a node, as DHT nodes see it: the address at which others dial the node, and whether it has to dial them, too.
 
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex, Weak},
     time::Duration,
@@ -95,13 +96,17 @@ impl Nat {
         Poller(Arc::downgrade(&self.pollers))
     }
 
-    /// Gives iroh the external address, and withdraws the one before, for as long as the endpoint is there. If it `maps`, it asks
-    /// the router for a port once a NAT is known.
+    /// Gives iroh the outside addresses that it should have, and withdraws the others, for as long as the endpoint is there. If it `maps`,
+    /// it asks the router for a port once a NAT is known.
     pub(crate) async fn advertise(self, maps: bool) {
-        let (mut outside, mut addresses, mut given) = (self.outside.subscribe(), self.endpoint.addresses(), None);
+        let mut outside = self.outside.subscribe();
+        let mut addresses = self.endpoint.addresses();
+        let mut given = BTreeSet::new();
         let (mut asked, mut mapping) = (None, stream::empty().boxed().fuse());
         let mut mode = self.endpoint.mode().watch_suspended();
         loop {
+            // What iroh should have may stay different from `given` for as long as there is no endpoint.
+            let has_endpoint = !*mode.borrow() && self.endpoint.get().is_some();
             tokio::select! {
                 biased;
                 _ = outside.changed() => {}
@@ -109,6 +114,7 @@ impl Nat {
                 // Another endpoint may have taken its place, with another port.
                 address = addresses.next() => if address.is_none() { return },
                 Some(mapped) = mapping.next() => *self.mapped.lock().unpoisoned() = mapped,
+                () = self.endpoint.outside().differ_from(&given), if has_endpoint => {}
             }
             let Some(endpoint) = self.endpoint.get().filter(|_| !*mode.borrow()) else {
                 // The client for the router has sockets and timers of its own.
@@ -122,16 +128,15 @@ impl Nat {
                 *self.mapped.lock().unpoisoned() = None;
                 mapping = wanted.map_or(stream::empty().boxed(), |(port, _)| port_mapping::follow(port)).fuse();
             }
-            let external = self.external();
-            self.endpoint.set_external(external);
-            let before = std::mem::replace(&mut given, external);
-            if let Some(before) = before.filter(|_| before != external) {
-                endpoint.remove_external_addr(&before).await;
+            self.endpoint.set_external(self.external());
+            let before = std::mem::replace(&mut given, self.endpoint.outside().for_iroh());
+            for withdrawn in before.difference(&given) {
+                endpoint.remove_external_addr(withdrawn).await;
             }
-            if let Some(new) =
-                external.filter(|new| before != external || !endpoint.addr().ip_addrs().any(|a| a == new))
-            {
-                endpoint.add_external_addr(new).await;
+            for address in &given {
+                if !before.contains(address) || !endpoint.addr().ip_addrs().any(|named| named == address) {
+                    endpoint.add_external_addr(*address).await;
+                }
             }
         }
     }

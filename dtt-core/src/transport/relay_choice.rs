@@ -9,7 +9,7 @@ use std::{
     fmt,
     net::{IpAddr, SocketAddr},
     pin::pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use futures_util::{Stream, StreamExt, future::OptionFuture, stream};
@@ -19,12 +19,14 @@ use iroh::{
 };
 use tokio::sync::Notify;
 
-use super::{address_ranking, relay_list::RelayList, timers};
+use super::{address_ranking, outside_addresses::OutsideAddresses, relay_list::RelayList, timers};
 use crate::base::{
     platform::HAS_UDP,
-    sync::Unpoisoned,
     time::{Instant, sleep_until},
 };
+
+/// The protocol of a dial that only probes the connection to the home relay. Nobody answers it, so it needs no address discovery.
+pub(super) const RELAY_PROBE_ALPN: &[u8] = b"dtt/relay-probe";
 
 /// The relay map of a node's endpoint. As a hook of the endpoint, it notices dials and new connections.
 #[derive(Clone)]
@@ -60,6 +62,8 @@ enum Probed {
 enum Action {
     /// The map is about to be emptied, which makes iroh forget the addresses that it has discovered.
     KeepAddresses,
+    /// The node may be in another network.
+    ForgetAddresses,
     ProbeNow,
 }
 
@@ -85,35 +89,34 @@ impl RelayChoice {
         self.demand.notify_one();
     }
 
-    /// Keeps the map small, and makes iroh choose again as soon as the home relay fails. `external` is the outside address that `Nat` gives
-    /// iroh. `left` is told the failed relay once another one has taken its place.
+    /// Keeps the map small, and makes iroh choose again as soon as the home relay fails. `left` is told the failed relay once
+    /// another one has taken its place.
     pub(super) async fn run(
         &self,
         endpoint: impl Fn() -> Option<Endpoint>,
-        external: impl Fn() -> Option<SocketAddr>,
+        outside: &OutsideAddresses,
         left: impl Fn(&RelayUrl),
     ) {
+        // The node may have been suspended during a pause.
+        outside.forget_discovered();
+        outside.resume_discovery();
         // Another endpoint may take the place of one whose sockets are lost.
         let endpoints = std::iter::from_fn(|| endpoint().filter(|it| !self.all.is_empty() && !it.is_closed()));
         let changes = stream::iter(endpoints).flat_map(|it| it.home_relay_status().or(it.watch_addr()).stream());
         let situations = changes.map(|(status, own)| Situation {
             home: status.iter().find(|relay| relay.is_connected()).map(|relay| relay.url().clone()),
-            ips: own.ip_addrs().map(|address| address.ip()).collect(),
+            ips: outside.add_to(own).ip_addrs().map(|address| address.ip()).collect(),
         });
-        let kept = &Mutex::new(Vec::new());
         let act = |action| {
             let endpoint = endpoint();
-            let external = external();
             async move {
                 let Some(endpoint) = endpoint else { return };
                 match action {
-                    Action::KeepAddresses => {
-                        let addresses = keep_discovered(&endpoint, external).await;
-                        *kept.lock().unpoisoned() = addresses;
-                    }
+                    Action::KeepAddresses => outside.pause_discovery(discovered(&endpoint, outside.external()).await),
+                    Action::ForgetAddresses => outside.forget_discovered(),
                     Action::ProbeNow => {
-                        let addresses = std::mem::take(&mut *kept.lock().unpoisoned());
-                        self.probe_now(&endpoint, addresses).await;
+                        outside.resume_discovery();
+                        self.probe_now(&endpoint).await;
                     }
                 }
             }
@@ -121,11 +124,7 @@ impl RelayChoice {
         self.follow(situations, act, left).await;
     }
 
-    /// iroh goes on naming the `kept` addresses, from its last round of probes, until this round has ended.
-    async fn probe_now(&self, endpoint: &Endpoint, kept: Vec<SocketAddr>) {
-        for address in kept {
-            endpoint.remove_external_addr(&address).await;
-        }
+    async fn probe_now(&self, endpoint: &Endpoint) {
         if let Some(config) = self.map.relays::<Vec<_>>().pop() {
             // Any change through the endpoint starts a round of probes.
             endpoint.insert_relay(config.url.clone(), config).await;
@@ -154,8 +153,10 @@ impl RelayChoice {
                 Some(_) => (Probed::Nothing, Some(discover_until + timers::ADDRESS_DISCOVERY_INTERVAL)),
             };
             if wanted != probed {
-                if wanted == Probed::Nothing {
-                    act(Action::KeepAddresses).await;
+                match wanted {
+                    Probed::All => act(Action::ForgetAddresses).await,
+                    Probed::Home(_) => {}
+                    Probed::Nothing => act(Action::KeepAddresses).await,
                 }
                 self.fill_map(&wanted);
                 if probed == Probed::Nothing || wanted == Probed::All {
@@ -225,8 +226,10 @@ impl RelayChoice {
 }
 
 impl EndpointHooks for RelayChoice {
-    async fn before_connect<'a>(&'a self, _: &'a EndpointAddr, _alpn: &'a [u8]) -> BeforeConnectOutcome {
-        self.prepare_dial();
+    async fn before_connect<'a>(&'a self, _: &'a EndpointAddr, alpn: &'a [u8]) -> BeforeConnectOutcome {
+        if alpn != RELAY_PROBE_ALPN {
+            self.prepare_dial();
+        }
         BeforeConnectOutcome::Accept
     }
 
@@ -236,21 +239,22 @@ impl EndpointHooks for RelayChoice {
     }
 }
 
-/// Configures the outside addresses that iroh has discovered, and returns them. Those that were configured before have other owners:
-/// `Nat` owns `external`, and the program may have added more.
-async fn keep_discovered(endpoint: &Endpoint, external: Option<SocketAddr>) -> Vec<SocketAddr> {
-    let mut kept = Vec::new();
+/// The outside addresses that iroh has discovered. Configured ones have other owners: `Nat` owns `external`, and the program may have added
+/// more.
+async fn discovered(endpoint: &Endpoint, external: Option<SocketAddr>) -> Vec<SocketAddr> {
+    let mut discovered = Vec::new();
     for &address in endpoint.addr().ip_addrs() {
         if address_ranking::is_own(address.ip()) || Some(address) == external {
             continue;
         }
         // iroh has no other way to tell whether an address is configured.
-        if !endpoint.remove_external_addr(&address).await {
-            kept.push(address);
+        if endpoint.remove_external_addr(&address).await {
+            endpoint.add_external_addr(address).await;
+        } else {
+            discovered.push(address);
         }
-        endpoint.add_external_addr(address).await;
     }
-    kept
+    discovered
 }
 
 pub(super) fn without_address_discovery(config: &RelayConfig) -> Arc<RelayConfig> {
@@ -312,10 +316,10 @@ mod tests {
                 (Dial, 14, "a", "ProbeNow a"),
                 (Dial, 14, "a", ""),
                 (Wait, 2, "", "KeepAddresses a"),
-                (At(Some("a"), 2), 20, "abc", "ProbeNow abc"),
+                (At(Some("a"), 2), 20, "abc", "ForgetAddresses , ProbeNow abc"),
                 // Dials do not prolong a choice.
                 (Dial, 11, "a", ""),
-                (At(None, 2), 900, "abc", "ProbeNow abc"),
+                (At(None, 2), 900, "abc", "ForgetAddresses a, ProbeNow abc"),
                 (At(Some("b"), 2), 1, "abc", "left https://a/"),
                 (At(None, 2), 1, "abc", "ProbeNow abc"),
                 (At(Some("b"), 2), 31, "", "KeepAddresses abc"),
@@ -351,7 +355,7 @@ mod tests {
         endpoint.add_external_addr(configured).await;
         let mut addresses = endpoint.watch_addr().stream();
         while !addresses.next().await.unwrap().ip_addrs().any(|address| *address == configured) {}
-        assert!(!keep_discovered(&endpoint, None).await.contains(&configured));
+        assert!(!discovered(&endpoint, None).await.contains(&configured));
         assert!(endpoint.remove_external_addr(&configured).await);
         endpoint.close().await;
     }

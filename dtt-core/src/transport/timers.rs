@@ -22,6 +22,8 @@ pub(super) const RELAY_CHOICE_TIME: Duration = Duration::from_secs(30);
 pub(super) const ADDRESS_DISCOVERY_TIME: Duration = Duration::from_secs(15);
 /// The longest pause in address discovery.
 pub(super) const ADDRESS_DISCOVERY_INTERVAL: Duration = Duration::from_secs(600);
+/// How long a dial is kept whose only purpose is its first packet to the home relay.
+pub(super) const HOME_RELAY_PROBE_TIME: Duration = Duration::from_millis(250);
 /// How often a ping through a relay is repeated. The peer may be reconnecting to that relay.
 #[cfg(not(target_family = "wasm"))]
 pub(super) const RELAY_PING_INTERVAL: Duration = Duration::from_secs(1);
@@ -80,8 +82,9 @@ pub(super) const MAPPING_TIMEOUTS: crab_nat::TimeoutConfig =
 
 // Path selection
 
-/// iroh's own selector prefers IPv6 by this much, and changes paths only for a gain of that much.
+/// iroh's own selector prefers IPv6 by this much.
 pub(super) const IPV6_ADVANTAGE: Duration = Duration::from_millis(3);
+/// A connection changes to a path of the same kind only if that halves its round trip, and saves at least this much.
 pub(super) const MIN_PATH_GAIN: Duration = Duration::from_millis(5);
 
 // Multicast DNS

@@ -7,7 +7,6 @@ use std::{
     num::NonZeroUsize,
     sync::{Arc, Mutex},
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -15,10 +14,7 @@ use iroh::{
     EndpointId, TransportAddr,
     endpoint::{
         Builder,
-        transports::{
-            CustomEndpoint, CustomSender, CustomTransport, FourTuple, PathSelection, PathSelectionContext,
-            PathSelector, RecvInfo, Transmit,
-        },
+        transports::{CustomEndpoint, CustomSender, CustomTransport, RecvInfo, Transmit},
     },
 };
 use iroh_base::CustomAddr;
@@ -26,7 +22,7 @@ use n0_watcher::{Direct, Watchable};
 use noq_udp::RecvMeta;
 use tokio::sync::mpsc;
 
-use super::timers;
+use super::path_selection::TunnelsLast;
 use crate::base::sync::Unpoisoned;
 
 /// The kind of its addresses. They never leave the process.
@@ -61,7 +57,7 @@ pub fn address(peer: &EndpointId) -> TransportAddr {
     TransportAddr::Custom(custom(peer))
 }
 
-fn custom(peer: &EndpointId) -> CustomAddr {
+pub(super) fn custom(peer: &EndpointId) -> CustomAddr {
     CustomAddr::from_parts(KIND, peer.as_bytes())
 }
 
@@ -190,44 +186,10 @@ impl CustomEndpoint for Bound {
     }
 }
 
-/// iroh's choice of a path, except that a tunnel comes last. iroh would prefer it to a relay, and to a direct path that is not much faster.
-#[derive(Debug)]
-struct TunnelsLast;
-
-/// The lower, the better: the kind of a path, and its round trip.
-type Rank = (u8, Duration);
-
-fn rank(path: &FourTuple, round_trip: Duration) -> Rank {
-    match path {
-        FourTuple::Ip { remote, .. } if remote.is_ipv6() => (0, round_trip),
-        FourTuple::Ip { .. } => (0, round_trip + timers::IPV6_ADVANTAGE),
-        FourTuple::Relay { .. } => (1, round_trip),
-        FourTuple::Custom { .. } => (2, round_trip),
-    }
-}
-
-fn is_worth_a_change((kind, round_trip): Rank, current: Option<Rank>) -> bool {
-    current.is_none_or(|current| (kind, round_trip + timers::MIN_PATH_GAIN) <= current)
-}
-
-impl PathSelector for TunnelsLast {
-    fn select(&self, context: &PathSelectionContext<'_>) -> PathSelection {
-        let paths = || context.paths().filter_map(|path| Some((rank(path.network_path(), path.stats()?.rtt), path)));
-        let current = paths().filter(|(_, path)| Some(path.network_path()) == context.current());
-        let current = current.map(|(rank, _)| rank).min();
-        let best = paths().min_by_key(|(rank, _)| *rank);
-        let mut selection = PathSelection::none();
-        if let Some((_, best)) = best.filter(|(rank, _)| is_worth_a_change(*rank, current)) {
-            selection.set(&best);
-        }
-        selection
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use crate::base::time::sleep;
-    use std::net::Ipv4Addr;
+    use std::{net::Ipv4Addr, time::Duration};
 
     use iroh::{
         Endpoint, EndpointAddr, RelayMode,
@@ -235,29 +197,6 @@ mod tests {
     };
 
     use super::*;
-
-    #[test]
-    fn a_tunnel_is_the_last_choice_and_paths_change_only_for_a_gain() {
-        let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
-        let ip = |text: &str| FourTuple::Ip { remote: text.parse().unwrap(), local: None };
-        let (v4, v6) = (ip("192.0.2.1:1"), ip("[2001:db8::1]:1"));
-        let relay = FourTuple::Relay { url: "https://relay.example".parse().unwrap(), endpoint_id: id };
-        let tunnel = FourTuple::Custom { remote: custom(&id), local: None };
-        for (new, new_ms, current, current_ms, changes) in [
-            (&v4, 900, &tunnel, 1, true),
-            (&relay, 900, &tunnel, 1, true),
-            (&v4, 900, &relay, 1, true),
-            (&tunnel, 1, &relay, 900, false),
-            (&v4, 15, &v4, 20, true),
-            (&v4, 16, &v4, 20, false),
-            (&v6, 18, &v4, 20, true),
-            (&v6, 19, &v4, 20, false),
-        ] {
-            let [new, current] =
-                [(new, new_ms), (current, current_ms)].map(|(path, ms)| rank(path, Duration::from_millis(ms)));
-            assert_eq!(is_worth_a_change(new, Some(current)), changes, "{new:?} for {current:?}");
-        }
-    }
 
     async fn endpoint() -> (Endpoint, Tunnels) {
         let (tunnels, builder) = (Tunnels::default(), Endpoint::builder(presets::Minimal));

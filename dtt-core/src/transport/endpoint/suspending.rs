@@ -22,7 +22,7 @@ impl SharedEndpoint {
         let mut held = self.held();
         let Held::Open(endpoint, _) = &*held else { return None };
         let endpoint = endpoint.clone();
-        *held = Held::Suspended(endpoint.addr());
+        *held = Held::Suspended(self.outside().add_to(endpoint.addr()));
         Some(endpoint)
     }
 

@@ -276,6 +276,11 @@ mod full {
     }
 
     #[test]
+    fn direct_path_returns() {
+        takeover::direct_path_returns();
+    }
+
+    #[test]
     fn relay_restarts_at_once() {
         names::relay_restarts(Duration::ZERO);
     }

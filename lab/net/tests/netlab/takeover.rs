@@ -1,4 +1,4 @@
-//! A working relay takes over from a broken direct path.
+//! A working relay takes over from a broken direct path, and a direct path takes over from the relay.
 
 use std::{
     net::Ipv4Addr,
@@ -15,6 +15,8 @@ use super::{
 
 /// By then the path through the relay has timed out, and the nodes have stopped probing the relay.
 const IDLE: Duration = Duration::from_secs(35);
+/// By then iroh has also forgotten the outside addresses that it had discovered.
+const LONG_IDLE: Duration = Duration::from_secs(75);
 /// Without a takeover, the connection hangs for 30 s, or for 15 s after its last packet if the path through the relay has survived.
 const BEFORE_TIMEOUT: Duration = Duration::from_secs(14);
 
@@ -34,8 +36,8 @@ impl Break {
     /// What `docs/guides/relay.md` promises.
     fn deadline(self) -> Duration {
         match self {
-            Self::UdpBlocked | Self::MappingChanges => Duration::from_secs(5),
-            Self::SendersAddressChanges | Self::ReceiversAddressChanges => Duration::from_secs(12),
+            Self::UdpBlocked | Self::MappingChanges | Self::SendersAddressChanges => Duration::from_secs(5),
+            Self::ReceiversAddressChanges => Duration::from_secs(12),
         }
     }
 
@@ -101,4 +103,25 @@ pub(crate) fn takeover(breaks: &[Break]) {
         runs.into_iter().map(|run| run.join().unwrap()).collect()
     });
     show("takeover", &rows).unwrap();
+}
+
+/// A firewall keeps two members on their relay until both are idle. Without it, they find a direct path, long before their next round
+/// of address discovery.
+pub(crate) fn direct_path_returns() {
+    let world = World::new(Mainline, Link::new(25, 0), 7).unwrap();
+    let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
+    let members = [1, 2].map(|index| home(&world, Nat::KeepsPorts, index, &options_for(&relay)));
+    let firewall = "add table ip cut
+        add chain ip cut through { type filter hook forward priority -1; }
+        add rule ip cut through ip daddr 10.77.3.0/24 drop";
+    for member in &members {
+        member.host().router().unwrap().nft(firewall).unwrap();
+    }
+    let mut pair = meet(members, "a direct path returns");
+    sleep(LONG_IDLE);
+    assert!(!pair[0].peer(0).ask("paths").unwrap().contains("direct"));
+    for member in pair[0].peers() {
+        member.host().router().unwrap().nft("delete table ip cut").unwrap();
+    }
+    says(&mut pair, "paths", "direct");
 }
