@@ -90,8 +90,9 @@ async fn a_node_that_was_killed_and_comes_back_with_its_key_is_a_neighbor_again(
     });
     // The side that dialed is the one that does not answer later.
     join_until_met(&one, &two[0], address).await;
-    drop(life);
+    // It starts before the kill: on a busy machine, starting takes longer than the failure detector does. Nobody can find it yet.
     let (back, three) = alone(&key, 0).await;
+    drop(life);
     assert!(one.is_joined(), "no node knows yet that the other was killed");
     three.join_peers([stays.addr()]).await.unwrap();
     within(20, three.joined()).await.unwrap();
