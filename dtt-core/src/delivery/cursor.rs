@@ -93,7 +93,7 @@ impl Reader {
     async fn prepare(&mut self, last: u64) {
         self.stored.read_while_suspended();
         if self.log.status.borrow().on_disk < last {
-            let _ = self.log.with_file(self.log.flush()).await;
+            let _ = Box::pin(self.log.with_file(self.log.flush())).await;
         }
     }
 

@@ -133,7 +133,8 @@ impl LogReader {
             };
             let is_suspended = self.log.status.borrow().waits_for_resume();
             if is_suspended && matches!(self.while_suspended, WhileSuspended::LocksFile) {
-                return self.log.with_file(read).await?;
+                // Boxed, since a reader's future is made on the program's stack, which may be small.
+                return Box::pin(self.log.with_file(read)).await?;
             }
             if is_suspended {
                 self.log.status().wait_for(|status| !status.waits_for_resume()).await.ok()?;
