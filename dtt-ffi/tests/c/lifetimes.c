@@ -57,7 +57,8 @@ static void close_wakes(int what) {
 
 /* What was queued when the queue, the topic or the node was closed is still there. */
 static void the_queued_is_kept(int what) {
-    pair_t pair = new_pair("pair");
+    /* A node's close returns DTT_OK at its limit too, so a slow machine must not reach that. */
+    pair_t pair = new_pair_with("pair", "close_timeout=1min");
     dtt_events_t *events = subscribe(pair.topic[1]), *probe = subscribe(pair.topic[1]);
     say(pair.topic[0], "one");
     say(pair.topic[0], "two");
