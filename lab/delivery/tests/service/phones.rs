@@ -155,16 +155,17 @@ fn calls_wait_for_the_end_of_a_suspension() {
         suspend(&phone).await;
         assert_eq!(say(&phone, "never").await.unwrap_err().kind(), ErrorKind::Timeout);
 
-        let (answer, mut page) = (phone.ask(server.id(), b"echo".into()), phone.topic.stored_after(0).unwrap());
+        let answer = phone.ask(server.id(), b"echo".into());
+        let mut follower = phone.topic.subscribe_after(0).unwrap();
         sleep(seconds(60.0)).await;
         let said = say(&phone, "late");
         sleep(seconds(1.0)).await;
-        assert!(page.try_next().is_none());
+        assert_eq!(arrived(&mut follower), texts(&[]));
         resume(&phone).await;
         said.await.unwrap();
         assert_eq!(answer.await.unwrap(), b"echo");
         assert!(sync(&phone, LONG).await);
-        assert_eq!(arrived(&mut page), texts(&["stored"]));
+        assert_eq!(arrived(&mut follower), texts(&["stored", "late"]));
         assert_eq!(arrived(&mut heard), texts(&["stored", "late"]));
 
         suspend(&phone).await;
