@@ -76,7 +76,7 @@ class Target:
         self.config = _options.node(options, topic=self._access[0])
         self.access_dir = _options.access_dir(options, self._access[0])
         self.is_managed = _options.is_managed(self._access[0])
-        self.log = getattr(options, "log", None) or self.config.topics.log.path or None
+        self.log: str | os.PathLike[str] | None = getattr(options, "log", None) or self.config.topics.log.path or None
         if options.command != "sub" and topic is None:
             require_v2(options, self.config)
         self._subject = key_subject(options, self.config)
