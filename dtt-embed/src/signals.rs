@@ -36,7 +36,7 @@ pub fn block() {
 }
 
 /// Blocks asynchronous signals only while `start` runs, so that the threads it starts never have them unblocked.
-pub(crate) fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
+pub fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
     struct Restore(sigset_t);
     impl Drop for Restore {
         fn drop(&mut self) {

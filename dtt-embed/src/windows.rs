@@ -75,7 +75,8 @@ pub mod signals {
     /// There is nothing to block.
     pub fn block() {}
 
-    pub(crate) fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
+    /// Runs `start`.
+    pub fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
         start()
     }
 }

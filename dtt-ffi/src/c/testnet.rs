@@ -3,6 +3,7 @@
 use std::ffi::{CString, c_char};
 
 use dtt_core::Testnet;
+use dtt_embed::signals;
 
 use super::{
     config::dtt_config_t,
@@ -33,7 +34,9 @@ pub unsafe extern "C" fn dtt_testnet_new(
 ) -> dtt_status_t {
     entry(error, || {
         let out = Out::new(out, "out")?;
-        let testnet = Testnet::with_nodes(if nodes == 0 { Testnet::DEFAULT_NODES } else { nodes })?;
+        let nodes = if nodes == 0 { Testnet::DEFAULT_NODES } else { nodes };
+        // Its threads inherit the mask of this one, which is the program's.
+        let testnet = signals::while_blocked(|| Testnet::with_nodes(nodes))?;
         let bootstrap = CString::new(testnet.bootstrap().join(",")).unwrap_or_default();
         out.give(dtt_testnet_t { testnet, bootstrap });
         Ok(())

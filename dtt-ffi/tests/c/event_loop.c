@@ -1,6 +1,8 @@
-/* One thread with poll() does everything, and a dtt_call_t serves one call at a time. */
+/* One thread with poll() does everything, a dtt_call_t serves one call at a time, and signals go to the program. */
 #include "test.h"
 #include <poll.h>
+#include <signal.h>
+#include <unistd.h>
 
 static dtt_call_t *new_call(struct pollfd *ready) {
     dtt_call_t *call = NULL;
@@ -111,8 +113,27 @@ static void one_thread_asks_answers_and_closes(void) {
     free_pair(&pair);
 }
 
+/* If any thread of the library or of its testnet takes one of the signals, the process ends. */
+static void signals_reach_a_program_that_blocks_them_after_the_start(void) {
+    pair_t pair = new_pair("signals");
+    const int wanted[] = {SIGTERM, SIGHUP, SIGINT, SIGUSR1};
+    for (size_t at = 0; at < sizeof wanted / sizeof *wanted; at++) {
+        sigset_t set, before;
+        int taken = 0;
+        sigemptyset(&set);
+        sigaddset(&set, wanted[at]);
+        CHECK(pthread_sigmask(SIG_BLOCK, &set, &before) == 0);
+        CHECK(!sigismember(&before, SIGTERM));
+        CHECK(kill(getpid(), wanted[at]) == 0);
+        CHECK(sigwait(&set, &taken) == 0 && taken == wanted[at]);
+        CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    }
+    free_pair(&pair);
+}
+
 int main(void) {
     a_pending_call_refuses_another_and_goes_on();
     one_thread_asks_answers_and_closes();
+    signals_reach_a_program_that_blocks_them_after_the_start();
     return 0;
 }
