@@ -53,6 +53,14 @@ internal fun wellFormed(argument: String, text: String): String {
     throw loneSurrogate(argument)
 }
 
+/** A text in UTF-8. `encodeToByteArray` alone would replace a lone surrogate, and so send or use another text. */
+internal fun utf8(argument: String, text: String): ByteArray =
+    try {
+        text.encodeToByteArray(throwOnInvalidSequence = true)
+    } catch (error: CharacterCodingException) {
+        throw loneSurrogate(argument)
+    }
+
 internal fun loneSurrogate(argument: String): DttException =
     DttException(ErrorKind.INVALID_ARGUMENT, "$argument: the text has a lone surrogate, so it has no form in UTF-8")
 

@@ -21,7 +21,7 @@ public val TopicId.bytes: ByteArray get() = native { topicIdBytes(this) }
  * The id of the topic of protocol version 1 with this name. The id of a private topic follows from its secret:
  * [Topic.id].
  */
-public fun TopicId.Companion.ofName(name: String): TopicId = topicIdOfName(name.encodeToByteArray())
+public fun TopicId.Companion.ofName(name: String): TopicId = topicIdOfName(utf8("name", name))
 
 /** The id of the topic of protocol version 1 with this name, which may have any bytes. */
 public fun TopicId.Companion.ofName(name: ByteArray): TopicId = topicIdOfName(name)

@@ -77,7 +77,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         cancelAbandoned: Boolean = false,
         onRequest: (suspend (Request) -> ByteArray)? = null,
     ): Topic =
-        join(name.encodeToByteArray(), secret.encodeToByteArray(), timeout, config, rotation, nick, status, cancelAbandoned, onRequest)
+        join(utf8("name", name), utf8("secret", secret), timeout, config, rotation, nick, status, cancelAbandoned, onRequest)
 
     /** Like [join], with a name and a secret of any bytes. */
     public suspend fun join(

@@ -84,7 +84,7 @@ public class Topic internal constructor(
         native { raw.confirm(message, stores.toLong(), limit, null) }
 
     /** Sends a text, as UTF-8: see [broadcast]. */
-    public suspend fun broadcast(text: String): Unit = broadcast(text.encodeToByteArray())
+    public suspend fun broadcast(text: String): Unit = broadcast(utf8("text", text))
 
     /**
      * Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and 4,057
@@ -104,7 +104,7 @@ public class Topic internal constructor(
 
     /** Asks with a text, as UTF-8. Otherwise like [request] with bytes. */
     public suspend fun request(member: NodeId, text: String, limit: Duration = 30.seconds): ByteArray =
-        request(member, text.encodeToByteArray(), limit)
+        request(member, utf8("text", text), limit)
 
     /**
      * Like [request], to any other member that has a handler. Calls are spread over the members, and at most one handler acts on each: a
@@ -123,7 +123,7 @@ public class Topic internal constructor(
 
     /** Asks any member with a text, as UTF-8. */
     public suspend fun requestAny(text: String, limit: Duration = 30.seconds, nick: String? = null, wait: Duration? = null): MemberResponse =
-        requestAny(text.encodeToByteArray(), limit, nick, wait)
+        requestAny(utf8("text", text), limit, nick, wait)
 
     /**
      * Answers the requests of other members with a function, from now on. Each request has a coroutine of its own, so a slow answer
@@ -178,7 +178,7 @@ public class Topic internal constructor(
 
     /** Sets a text, as UTF-8. */
     public suspend fun set(key: String, text: String, stores: Int? = null, limit: Duration = 30.seconds): Unit =
-        set(key, text.encodeToByteArray(), stores, limit)
+        set(key, utf8("text", text), stores, limit)
 
     /** Deletes a key's value on every member. It is a write like [set]. */
     public suspend fun delete(key: String, stores: Int? = null, limit: Duration = 30.seconds): Unit =

@@ -187,8 +187,8 @@ public sealed class TopicForJava {
     public fun subscribeAfterForJava(cursor: Long): Events = topic.subscribeAfter(cursor.toULong())
 
     /** Like `subscribeAfter`, but the queue ends behind what the log has now. It waits for no other member. */
-    @SinceKotlin("99.0") @JvmName("storedAfter") @Throws(DttException::class)
-    public fun storedAfterForJava(cursor: Long): Events = topic.storedAfter(cursor.toULong())
+    @SinceKotlin("99.0") @JvmName("storedAfter") @JvmOverloads @Throws(DttException::class)
+    public fun storedAfterForJava(cursor: Long = 0): Events = topic.storedAfter(cursor.toULong())
 
     /** A page of the topic's log: its last [count] entries before a cursor, the oldest first. Null gives the last page. */
     @SinceKotlin("99.0") @JvmName("storedBefore") @JvmOverloads

@@ -78,6 +78,15 @@ class ErrorTest {
         failsWith(ErrorKind.INVALID_ARGUMENT, "nick: the text has a lone surrogate") { topic.setNick(cut) }
         failsWith(ErrorKind.INVALID_ARGUMENT, "nick: the text has a lone surrogate") { node.join("emoji", "secret", nick = cut) }
         failsWith(ErrorKind.INVALID_ARGUMENT, "name: the text has a lone surrogate") { topic.invite(AccessRole.READER, name = cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "text: the text has a lone surrogate") { topic.broadcast(cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "text: the text has a lone surrogate") { topic.set("key", cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "text: the text has a lone surrogate") { topic.request(node.id, cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "text: the text has a lone surrogate") { topic.requestAny(cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "name: the text has a lone surrogate") { node.join(cut, "secret") }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "secret: the text has a lone surrogate") { node.join("emoji", cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "secret: the text has a lone surrogate") { Ticket.ofSecret("emoji", cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "name: the text has a lone surrogate") { TopicId.ofName(cut) }
+        topic.broadcast("Ada \uD83D\uDE00")
         failsWith(ErrorKind.INVALID_ARGUMENT, "lone surrogate") { Ticket.create(cut) }
         failsWith(ErrorKind.INVALID_ARGUMENT, "lone surrogate") { Node.spawn(testnet.nodeConfig().copy(stateDir = cut)) }
         node.closeAndWait()
