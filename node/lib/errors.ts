@@ -31,6 +31,12 @@ export class HandlerBusyError extends Error {
   override name = 'HandlerBusyError';
 }
 
+/** Refuses a text with a lone surrogate, which the native half would replace. Anything but a text passes. */
+export function wellFormed<T>(argument: string, given: T): T {
+  if (typeof given !== 'string' || !/\p{Surrogate}/u.test(given)) return given;
+  throw new DttError('DTT_INVALID_ARGUMENT', `${argument}: the text has a lone surrogate, so it has no form in UTF-8`);
+}
+
 /** `instanceof` alone misses errors of another realm. Under jest, that is every error of the native half. */
 export function isError(thrown: unknown): thrown is Error {
   return isNativeError(thrown) || thrown instanceof Error;

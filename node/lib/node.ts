@@ -1,4 +1,4 @@
-import { checked } from './errors.js';
+import { checked, wellFormed } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
 import { atExit, fileURLToPath } from './platform.js';
@@ -47,7 +47,7 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
   onRequest?: (request: CancelableRequest) => Bytes | Promise<Bytes>;
 }
 
-/** The nodes that are open, with their native halves. */
+/** The open nodes of this thread, with their native halves. A worker that exits must not close those of other threads. */
 const open = new Map<Node, Native>();
 
 // This tells the peers, and takes no longer than closing takes.
@@ -114,6 +114,7 @@ export class Node {
   join(name: Bytes | { id: string }, options: JoinOptions & { secret: Bytes }): Promise<Topic>;
   async join(given: Bytes | { id: string } | Ticket, options: JoinOptions & { secret?: Bytes } = {}): Promise<Topic> {
     const { secret, signal, timeout, history, log, rotation, nick, status, onRequest, accessDir, accessSource, ...topic } = options;
+    for (const [argument, value] of Object.entries({ secret, nick, status, accessDir })) wellFormed(argument, value);
     if (history !== undefined) {
       const wanted = typeof history === 'number' ? { history, historyAge: 0 } : { history: 0, historyAge: history };
       topic.delivery = { ...topic.delivery, ...wanted };

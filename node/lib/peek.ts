@@ -1,4 +1,4 @@
-import { checked } from './errors.js';
+import { checked, wellFormed } from './errors.js';
 import { type Bytes, native, type Slot } from './native.js';
 import type { DhtOptions } from './options.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
@@ -9,7 +9,7 @@ import { call } from './waits.js';
 
 /** The id of the topic of protocol version 1 with this name. */
 export function topicId(name: Bytes): string {
-  return checked(() => native.topicId(name));
+  return checked(() => native.topicId(wellFormed('name', name)));
 }
 
 export interface PeekOptions extends Waiting {
@@ -27,6 +27,7 @@ export interface PeekOptions extends Waiting {
 /** Reads the slots of a topic without joining it, newest first. The topic is given as for `Node.join`. */
 export async function peek(given: Bytes | { id: string } | Ticket, options: PeekOptions = {}): Promise<Slot[]> {
   const { secret, protocol, rotation, dht, minutes, signal } = options;
+  wellFormed('secret', secret);
   const rotates = rotation && (await handle(rotation));
   return call(() => native.peek(place(given), secret, pairs({ protocol, dht }), rotates, minutes && [...minutes]), signal);
 }

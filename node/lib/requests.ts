@@ -1,4 +1,4 @@
-import { checked, DttError, HandlerBusyError, isError } from './errors.js';
+import { checked, DttError, HandlerBusyError, isError, wellFormed } from './errors.js';
 import type { Request as Asked, Bytes, Source } from './native.js';
 import { repeat, warn } from './platform.js';
 import { until } from './waits.js';
@@ -63,7 +63,7 @@ async function respond(request: Asked, handler: Handler): Promise<void> {
   try {
     const given = Object.defineProperty({ author: request.author, content: request.content }, 'signal', { get: signal });
     const answer = await handler(given as CancelableRequest);
-    checked(() => request.answer(answer));
+    checked(() => request.answer(wellFormed('answer', answer)));
   } catch (thrown) {
     if (thrown instanceof HandlerBusyError) return request.refuseAsBusy();
     const error = isError(thrown) ? thrown : new Error(String(thrown));

@@ -1,4 +1,4 @@
-import { checked } from './errors.js';
+import { checked, wellFormed } from './errors.js';
 import { type Bytes, native, type Question, type Rotation, type Source } from './native.js';
 import { warn } from './platform.js';
 import { call, until } from './waits.js';
@@ -23,7 +23,7 @@ export class SecretSchedule {
    * be so early that no member has computed a key for its time: an hour is enough. Otherwise this rejects with `DTT_INVALID_ARGUMENT`.
    */
   change(time: Date, secret: Bytes): Promise<Date> {
-    return call(() => this.#native.change(time.getTime(), secret));
+    return call(() => this.#native.change(time.getTime(), wellFormed('secret', secret)));
   }
 
   /** @internal */

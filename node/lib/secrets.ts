@@ -1,4 +1,4 @@
-import { checked } from './errors.js';
+import { checked, wellFormed } from './errors.js';
 import { type Bytes, native, type Place } from './native.js';
 import { call } from './waits.js';
 
@@ -58,12 +58,12 @@ export class Ticket {
 
   /** A ticket of a new topic, which nobody can guess. `name` is for people to see: at most 255 bytes in UTF-8. */
   static create(name?: string): Ticket {
-    return new Ticket(checked(() => native.createTicket(name)));
+    return new Ticket(checked(() => native.createTicket(wellFormed('name', name))));
   }
 
   /** The ticket of the topic with this name and secret. */
   static async fromSecret(name: string, secret: Bytes): Promise<Ticket> {
-    return new Ticket(await call(() => native.ticketFromSecret(name, secret)));
+    return new Ticket(await call(() => native.ticketFromSecret(wellFormed('name', name), wellFormed('secret', secret))));
   }
 
   /** The ticket's text. */
@@ -74,5 +74,5 @@ export class Ticket {
 
 /** What the engine gets for a topic. */
 export function place(given: Bytes | { id: string } | Ticket): Place {
-  return given instanceof Ticket ? { ticket: given.toString() } : given;
+  return given instanceof Ticket ? { ticket: given.toString() } : wellFormed('name', given);
 }

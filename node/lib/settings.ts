@@ -1,6 +1,6 @@
 // Options on their way from and to the engine, which knows them by the keys of its table: `dht.get_timeout`.
 
-import { checked } from './errors.js';
+import { checked, wellFormed } from './errors.js';
 import { native, type Pair } from './native.js';
 import type { NodeOptions, TopicOptions } from './options.js';
 import { fileURLToPath } from './platform.js';
@@ -30,6 +30,7 @@ export function pairs(options: TopicOptions | NodeOptions, prefix = ''): Pair[] 
       if (!['Object', 'Module'].includes(kind(value))) throw new TypeError(`${key}: a ${kind(value)} is not a value of this option`);
       return pairs(value, `${key}.`);
     }
+    for (const entry of [value].flat()) wellFormed(key, entry);
     return [[switches.has(key) && typeof value === 'boolean' ? `${key}.enabled` : key, value as Pair[1]]];
   });
 }
@@ -51,5 +52,5 @@ export function nested(pairs: Pair[]): NodeOptions {
  * docs/options.md. A program may read its own environment variable with it: `Node.start(parseOptions(process.env.DTT_CONFIG ?? ''))`.
  */
 export function parseOptions(text: string, options: NodeOptions = {}): NodeOptions {
-  return nested([...pairs(options), ...checked(() => native.parseOptions(text))]);
+  return nested([...pairs(options), ...checked(() => native.parseOptions(wellFormed('text', text)))]);
 }

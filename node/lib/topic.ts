@@ -1,4 +1,4 @@
-import { checked, DttError } from './errors.js';
+import { checked, DttError, wellFormed } from './errors.js';
 import type { Event, Member, MemberChange } from './event-types.js';
 import { Events } from './events.js';
 import type {
@@ -36,15 +36,13 @@ export interface Writing extends Waiting {
   timeout?: number;
 }
 
-/** The native half would replace a lone surrogate, and so use another text. */
-function wellFormed(argument: string, text: string): string {
-  if (typeof text !== 'string') throw new TypeError(`${argument}: a string is needed, not ${typeof text}`);
-  if (!/\p{Surrogate}/u.test(text)) return text;
-  throw new DttError('DTT_INVALID_ARGUMENT', `${argument}: the text has a lone surrogate, so it has no form in UTF-8`);
+function text(argument: string, given: string): string {
+  if (typeof given !== 'string') throw new TypeError(`${argument}: a string is needed, not ${typeof given}`);
+  return wellFormed(argument, given);
 }
 
-function optionalText(argument: string, text: string | undefined): string | undefined {
-  return text === undefined ? undefined : wellFormed(argument, text);
+function optionalText(argument: string, given: string | undefined): string | undefined {
+  return given === undefined ? undefined : text(argument, given);
 }
 
 function id(member: string | { id: string } | undefined): string {
@@ -123,7 +121,7 @@ export class Topic implements AsyncIterable<Event> {
 
   /** Like `cancelInvitation`, by the `handle` of an open invitation. */
   cancelInvitationByHandle(handle: string, options?: Waiting): Promise<void> {
-    return call(() => this.#native.cancelInvitationByHandle(wellFormed('handle', handle)), options?.signal);
+    return call(() => this.#native.cancelInvitationByHandle(text('handle', handle)), options?.signal);
   }
 
   /** Makes an invitation worthless. Fails if it has been used. */
@@ -228,7 +226,7 @@ export class Topic implements AsyncIterable<Event> {
 
   /** Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at `path`. */
   backup(path: string, options?: Waiting): Promise<void> {
-    return call(() => this.#native.backup(path), options?.signal);
+    return call(() => this.#native.backup(wellFormed('path', path)), options?.signal);
   }
 
   /**
@@ -251,12 +249,19 @@ export class Topic implements AsyncIterable<Event> {
    * topic of protocol version 1 there is none of that, and no id.
    */
   broadcast(content: Bytes, options?: Waiting): Promise<MessageId | undefined> {
-    return send(() => this.#native.broadcast(content), options?.signal);
+    return send(() => this.#native.broadcast(wellFormed('content', content)), options?.signal);
+  }
+
+  /** Like `broadcast`, and the result is always an id. It rejects with `DTT_INVALID_ARGUMENT` on a topic of protocol version 1. */
+  async post(content: Bytes, options?: Waiting): Promise<MessageId> {
+    const sent = this.protocol === 'v1' ? undefined : await this.broadcast(content, options);
+    if (sent === undefined) throw new DttError('DTT_INVALID_ARGUMENT', 'topic: it has protocol version 1, whose messages have no id');
+    return sent;
   }
 
   /** Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default. */
   broadcastNeighbors(content: Bytes, options?: Waiting): Promise<void> {
-    return send(() => this.#native.broadcastNeighbors(content), options?.signal);
+    return send(() => this.#native.broadcastNeighbors(wellFormed('content', content)), options?.signal);
   }
 
   /**
@@ -267,7 +272,7 @@ export class Topic implements AsyncIterable<Event> {
    * To ask the author of a message in strict TypeScript, check `event.author` first: it is `undefined` with protocol version 1.
    */
   request(member: string | Member, content: Bytes, options?: Waiting & { timeout?: number }): Promise<Buffer> {
-    return call(() => this.#native.request(id(member), content, options?.timeout ?? 30_000), options?.signal);
+    return call(() => this.#native.request(id(member), wellFormed('content', content), options?.timeout ?? 30_000), options?.signal);
   }
 
   /**
@@ -281,7 +286,9 @@ export class Topic implements AsyncIterable<Event> {
    * each member that is asked then gets all of `timeout`.
    */
   requestAny(content: Bytes, options?: Waiting & { timeout?: number; nick?: string; wait?: number }): Promise<MemberResponse> {
-    const begin = () => this.#native.requestAny(content, options?.timeout ?? 30_000, optionalText('nick', options?.nick), options?.wait);
+    const timeout = options?.timeout ?? 30_000;
+    const begin = () =>
+      this.#native.requestAny(wellFormed('content', content), timeout, optionalText('nick', options?.nick), options?.wait);
     return call(begin, options?.signal);
   }
 
@@ -336,17 +343,18 @@ export class Topic implements AsyncIterable<Event> {
    * `DTT_REFUSED` if the table would exceed `values.size`.
    */
   set(key: string, content: Bytes, options?: Writing): Promise<void> {
-    return send(() => this.#native.set(wellFormed('key', key), content, options?.stores, options?.timeout ?? 30_000), options?.signal);
+    const begin = () => this.#native.set(text('key', key), wellFormed('content', content), options?.stores, options?.timeout ?? 30_000);
+    return send(begin, options?.signal);
   }
 
   /** Deletes a key's value on every member. It is a write like `set`. */
   delete(key: string, options?: Writing): Promise<void> {
-    return send(() => this.#native.delete(wellFormed('key', key), options?.stores, options?.timeout ?? 30_000), options?.signal);
+    return send(() => this.#native.delete(text('key', key), options?.stores, options?.timeout ?? 30_000), options?.signal);
   }
 
   /** The value that this node has for a key now. It asks no other member. */
   get(key: string): Promise<Value | undefined> {
-    return call(() => this.#native.get(wellFormed('key', key)));
+    return call(() => this.#native.get(text('key', key)));
   }
 
   /**
@@ -356,7 +364,7 @@ export class Topic implements AsyncIterable<Event> {
    */
   async values(filter = '#', options?: Waiting & { timeout?: number; wait?: boolean }): Promise<Map<string, Value>> {
     const timeout = options?.wait === false ? undefined : (options?.timeout ?? 30_000);
-    const values = await call(() => this.#native.values(wellFormed('filter', filter), timeout), options?.signal);
+    const values = await call(() => this.#native.values(text('filter', filter), timeout), options?.signal);
     return new Map(values.map((value) => [value.key, value]));
   }
 
@@ -372,19 +380,19 @@ export class Topic implements AsyncIterable<Event> {
    */
   watch(filter = '#', options?: Waiting): Events<Value> {
     return new Events(
-      checked(() => this.#native.watch(wellFormed('filter', filter))),
+      checked(() => this.#native.watch(text('filter', filter))),
       options?.signal,
     );
   }
 
   /** Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same. */
   setNick(nick: string): void {
-    checked(() => this.#native.setNick(nick));
+    checked(() => this.#native.setNick(wellFormed('nick', nick)));
   }
 
   /** Sets what this node says of itself to other members, in at most 1,024 bytes. */
   setStatus(status: Bytes): void {
-    checked(() => this.#native.setStatus(status));
+    checked(() => this.#native.setStatus(wellFormed('status', status)));
   }
 
   /** Joins peers that the program knows, by id or by address. Do not repeat it in a loop: a join may make the peer drop another neighbor. */

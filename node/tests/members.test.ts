@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DttError, type LogLine, type Member, peek, setLogger, type Topic } from 'dtt';
+import { DttError, type LogLine, type Member, peek, SecretSchedule, setLogger, Ticket, type Topic, topicId } from 'dtt';
 import { next, PATIENCE, pair, start, testnet } from './support.js';
 
 /** The only other member, once it has said who it is. On a busy machine, the list may come before that. */
@@ -25,6 +25,43 @@ test('members have a nick and a status, and events tell of changes', async () =>
   await theirs.close();
   assert.equal((await next(ours, 'memberLeft')).member.nick, 'Bea');
   assert.throws(() => ours.setNick('x'.repeat(65)), { code: 'DTT_INVALID_ARGUMENT' });
+});
+
+test('a text that is cut inside an emoji is refused, and never sent as another text', async () => {
+  const cut = 'Ada 😀'.slice(0, 5);
+  const [ours, theirs, node, other] = await pair();
+  const calls: [string, () => unknown][] = [
+    ['content', () => ours.broadcast(cut)],
+    ['content', () => ours.broadcastNeighbors(cut)],
+    ['content', () => ours.set('key', cut)],
+    ['content', () => ours.request(other.id, cut)],
+    ['content', () => ours.requestAny(cut)],
+    ['nick', () => ours.setNick(cut)],
+    ['status', () => ours.setStatus(cut)],
+    ['path', () => ours.backup(cut)],
+    ['name', () => node.join(cut, { secret: 'secret' })],
+    ['secret', () => node.join('name', { secret: cut })],
+    ['nick', () => node.join('name', { secret: 'secret', nick: cut })],
+    ['log.path', () => node.join('name', { secret: 'secret', log: cut })],
+    ['name', () => Ticket.create(cut)],
+    ['secret', () => Ticket.fromSecret('name', cut)],
+    ['secret', () => new SecretSchedule().change(new Date(), cut)],
+    ['name', () => topicId(cut)],
+  ];
+  for (const [argument, call] of calls) {
+    const message = `${argument}: the text has a lone surrogate, so it has no form in UTF-8`;
+    await assert.rejects(async () => call(), { code: 'DTT_INVALID_ARGUMENT', message });
+  }
+  theirs.onRequest(() => cut);
+  await assert.rejects(ours.request(other.id, '', { timeout: PATIENCE }), { code: 'DTT_REFUSED', message: /answer: .* lone surrogate/ });
+  await ours.broadcast('Ada 😀');
+  assert.equal((await next(theirs, 'received')).content.toString(), 'Ada 😀');
+});
+
+test('post refuses a topic whose messages have no id', async () => {
+  const topic = await (await start()).join('no ids', { secret: 'secret', protocol: 'v1' });
+  await assert.rejects(topic.post('hello'), { code: 'DTT_INVALID_ARGUMENT', message: /version 1/ });
+  assert.equal(topic.stats().sent, 0);
 });
 
 test('a member answers requests, and what its handler throws is the refusal', async () => {

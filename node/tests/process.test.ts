@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { next, start, testnet } from './support.js';
+import { setTimeout } from 'node:timers/promises';
+import { next, PATIENCE, start, testnet } from './support.js';
 
 const head = `
 import { Node, Testnet } from 'dtt';
@@ -66,6 +67,26 @@ test('process.exit gives its code at any moment, and the peers are told', async 
     const [node, u] = await start('r'); await u.joined(); await u.request(t.neighbors[0] && u.neighbors[0], 'x');`),
     [6, '', ''],
   );
+});
+
+test('process.exit waits for an open request as long as closeTimeout allows', async () => {
+  const topic = await (await start()).join('drains', { secret: 's' });
+  let exits: (pid: number) => void = () => {};
+  const exiting = new Promise((resolve) => {
+    exits = resolve;
+  });
+  const ended = run(
+    `const node = await Node.start({ ...options, closeTimeout: '20min' });
+     await node.join('drains', { secret: 's', onRequest: () => { console.log('asked'); process.exit(3); } });`,
+    (pid) => exits(pid),
+  );
+  const caller = new AbortController();
+  const request = topic.requestAny('x', { timeout: PATIENCE, signal: caller.signal }).catch((error) => error.name);
+  await Promise.race([exiting, ended]);
+  // With the default timeout, the request would be lost after 1 s.
+  await setTimeout(3000);
+  caller.abort();
+  assert.deepEqual([await request, await ended], ['AbortError', [3, 'asked\n', '']]);
 });
 
 test('an exception ends the process with 1', async () => {
