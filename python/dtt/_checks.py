@@ -5,10 +5,13 @@ Times are seconds (``float`` or ``int``) or a ``timedelta``, and become ``float`
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import inspect
+import os
 import re
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, ClassVar, cast
@@ -25,6 +28,8 @@ if TYPE_CHECKING:
 Duration = float | timedelta
 #: Bytes that can be sent: anything with a buffer.
 Bytes = bytes | bytearray | memoryview
+#: What a program sends: bytes, or a text, which stands for its bytes in UTF-8.
+Content = Bytes | str
 
 _YEAR = 365 * 24 * 3600
 _MOST = 2**63 - 1
@@ -50,6 +55,19 @@ def count(name: str, value: object) -> int:
     return value
 
 
+def well_formed(name: str, text: str, errors: str = "strict") -> str:
+    """Refuses a text with a lone surrogate. Python's own error would contain the text, which may be a secret."""
+    with contextlib.suppress(UnicodeEncodeError):
+        str.encode(text, errors=errors)
+        return text
+    raise InvalidArgumentError(f"{name}: the text has a lone surrogate, so it has no form in UTF-8")
+
+
+def path_of(name: str, path: str | os.PathLike[str]) -> str:
+    """A path as a text that the file system can take."""
+    return well_formed(name, os.fsdecode(path), sys.getfilesystemencodeerrors())
+
+
 def texts(name: str, value: object) -> tuple[str, ...]:
     """A sequence of str as a tuple. A single str is refused, since it would be split into characters."""
     if isinstance(value, (str, bytes)) or not isinstance(value, Sequence):
@@ -58,7 +76,7 @@ def texts(name: str, value: object) -> tuple[str, ...]:
     for one in cast("Sequence[object]", value):
         if not isinstance(one, str):
             raise TypeError(f"{name}: a list of str is needed, not of {type(one).__name__}")
-        found.append(one)
+        found.append(well_formed(name, one))
     return tuple(found)
 
 
@@ -114,7 +132,9 @@ class Options:
                     kind = type(one.default).__name__
                     raise TypeError(f"{one.name}: {kind} is needed, not {type(value).__name__}")
             else:
-                self._set(one.name, _dtt.check_option(self._prefix + one.name, value))
+                key = self._prefix + one.name
+                _refuse_surrogates(key, value)
+                self._set(one.name, _dtt.check_option(key, value))
 
     def _set(self, name: str, value: object) -> None:
         object.__setattr__(self, name, value)
@@ -157,7 +177,7 @@ class NodeBase(NodeNames, Options):
         The command line reads ``$DTT_CONFIG`` with it. The package itself does not read that variable.
         """
         changes: dict[str, Any] = {}
-        for key, value in _dtt.parse_options(text).items():
+        for key, value in _dtt.parse_options(well_formed("text", text)).items():
             _add(changes, _path(key), value)
         return cast("Self", _replaced(self, changes))
 
@@ -166,6 +186,17 @@ class NodeBase(NodeNames, Options):
         from dtt import _pydantic
 
         return _pydantic.node_config(handler(source))
+
+
+def _refuse_surrogates(key: str, value: object) -> None:
+    """Checks the texts in an option's value. The engine checks its type."""
+    if isinstance(value, str):
+        well_formed(key, value)
+    elif isinstance(value, os.PathLike):
+        path_of(key, cast("os.PathLike[str]", value))
+    elif isinstance(value, (list, tuple)):
+        for entry in cast("Sequence[object]", value):
+            _refuse_surrogates(key, entry)
 
 
 def _path(key: str) -> list[str]:

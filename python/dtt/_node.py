@@ -190,9 +190,9 @@ class Node(BaseNode):
         ``"v1"``. A :class:`TopicId` in place of the name joins a topic of protocol version 1, whatever that option
         says.
 
-        ``options`` are those of :class:`JoinOptions`: ``timeout``, ``history``, ``log``, ``keep``, ``config``, ``rotation``,
-        ``nick``, ``status``, ``on_request`` and ``cancel_abandoned``. Without a ``timeout`` it returns at once and goes on
-        looking in the background (see :meth:`Topic.joined`).
+        ``options`` are those of :class:`JoinOptions`: ``timeout``, ``history``, ``log``, ``keep``, ``config``, ``options``,
+        ``rotation``, ``nick``, ``status``, ``on_request`` and ``cancel_abandoned``. Without a ``timeout`` it returns at once
+        and goes on looking in the background (see :meth:`Topic.joined`).
 
         Joining again with the same secret and rotation returns another handle of the same topic, with the options of
         the first call. Closing one handle closes them all.

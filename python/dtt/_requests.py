@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from dtt import _dtt, _logging, _wait
-from dtt._checks import Bytes, is_coroutine_function
+from dtt._checks import Content, is_coroutine_function
 from dtt._dtt import NodeId
 from dtt._errors import ClosedError, HandlerBusyError, RefusedError
 
@@ -42,8 +42,8 @@ class MemberResponse:
     """What its handler returned."""
 
 
-#: Answers a request: a function or a coroutine function that returns bytes.
-RequestHandler = Callable[[Request], Bytes | Awaitable[Bytes]]
+#: Answers a request: a function or a coroutine function that returns bytes or a text.
+RequestHandler = Callable[[Request], Content | Awaitable[Content]]
 
 #: How often a handler that may be cancelled is checked, in seconds.
 CANCEL_INTERVAL = 0.1
@@ -211,7 +211,7 @@ def _is_cancellation(error: BaseException) -> bool:
     return isinstance(error, asyncio.CancelledError)
 
 
-async def _awaited(answer: Awaitable[Bytes]) -> Bytes:
+async def _awaited(answer: Awaitable[Content]) -> Content:
     return await answer
 
 

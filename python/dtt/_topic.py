@@ -8,17 +8,17 @@ import warnings
 from collections.abc import Callable, Generator, Iterable
 from datetime import timedelta
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict, cast
 
 from dtt import _dtt, _requests, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
-from dtt._checks import Bytes, Duration, count, is_coroutine_function, keywords, seconds
+from dtt._checks import Bytes, Content, Duration, count, is_coroutine_function, keywords, path_of, seconds, well_formed
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._events import Event, Events, Subscription, Watch
 from dtt._members import Member, id_of
-from dtt._options import Protocol, TopicConfig
+from dtt._options import NodeConfig, Protocol, TopicConfig
 from dtt._requests import MemberResponse, RequestHandler
 from dtt._rotation import SecretRotation, handle
 from dtt._stats import DhtHealth, TopicStats
@@ -181,6 +181,11 @@ class BaseTopic:
             raise ClosedError("the topic is closed")
         _requests.answer(self._native.requests(), handler, cancel_abandoned)
 
+    def _post(self, content: Content) -> _dtt.Call[tuple[NodeId, int, int]]:
+        if self.protocol == "v1":
+            raise InvalidArgumentError("topic: it has protocol version 1, whose messages have no id")
+        return cast("_dtt.Call[tuple[NodeId, int, int]]", self._native.broadcast(content))
+
     def _of_own(self) -> Events:
         if self._own is None:
             # This also works for a closed topic, whose events can still be read.
@@ -206,8 +211,8 @@ class Topic(BaseTopic):
 
     __slots__ = ()
 
-    async def broadcast(self, content: Bytes) -> MessageId | None:
-        """Sends a message to the whole swarm: up to :attr:`max_message_size` bytes. Returns its id.
+    async def broadcast(self, content: Content) -> MessageId | None:
+        """Sends a message to the whole swarm: up to :attr:`max_message_size` bytes, or a text. Returns its id.
 
         Members receive an author's messages in order, each once. If gossip loses a message, or cannot carry it, they
         fetch it from each other. On a topic of protocol version 1 there is none of that: without neighbors a message
@@ -220,13 +225,20 @@ class Topic(BaseTopic):
         await _wait.after_send()
         return message_id(sent)
 
-    async def broadcast_neighbors(self, content: Bytes) -> None:
+    async def post(self, content: Content) -> MessageId:
+        """Like :meth:`broadcast`, and the result is always an id, for :meth:`confirm` and :meth:`holders`. On a topic of
+        protocol version 1, it raises InvalidArgumentError and sends nothing."""
+        sent = await _wait.result(self._post(content))
+        await _wait.after_send()
+        return MessageId(*sent)
+
+    async def broadcast_neighbors(self, content: Content) -> None:
         """Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and
         4,057 on a topic of protocol version 1. Otherwise this is like :meth:`broadcast`."""
         await _wait.result(self._native.broadcast_neighbors(content))
         await _wait.after_send()
 
-    async def set(self, key: str, content: Bytes, *, stores: int | None = None, timeout: Duration = 30) -> None:
+    async def set(self, key: str, content: Content, *, stores: int | None = None, timeout: Duration = 30) -> None:
         """Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, ``+`` or
         ``#``, and ``/`` separates its levels. Of concurrent writes on several members, the same one wins everywhere.
 
@@ -254,7 +266,11 @@ class Topic(BaseTopic):
         """
         return await _wait.result(self._native.values(filter, read_limit(timeout, wait)))
 
-    async def request(self, member: Member | NodeId, content: Bytes, timeout: Duration = 30) -> bytes:
+    async def local_values(self, filter: str = "#") -> dict[str, Value]:
+        """:meth:`values` with ``wait=False``: what this node has now."""
+        return await self.values(filter, wait=False)
+
+    async def request(self, member: Member | NodeId, content: Content, timeout: Duration = 30) -> bytes:
         """Asks one member, neighbor or not, and returns what its program answers (see :attr:`JoinOptions.on_request`).
         Nobody else can read either. Both have up to :attr:`max_message_size` bytes.
 
@@ -268,7 +284,7 @@ class Topic(BaseTopic):
         return await _wait.result(self._native.request(id_of(member), content, seconds("timeout", timeout)))
 
     async def request_any(
-        self, content: Bytes, timeout: Duration = 30, *, nick: str | None = None, wait: Duration | None = None
+        self, content: Content, timeout: Duration = 30, *, nick: str | None = None, wait: Duration | None = None
     ) -> MemberResponse:
         """Like :meth:`request`, to any other member that has a handler, and this ``nick`` if one is given. Calls are
         spread over the members, and at most one handler acts on each: a call moves on only from a member that is busy
@@ -370,7 +386,7 @@ class Topic(BaseTopic):
         """Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of
         the file, and replaces the file at ``path``. Raises StorageError if it cannot be written, and
         InvalidArgumentError if the topic has no log or ``path`` is a log in use."""
-        await _wait.result(self._native.backup(os.fspath(path)))
+        await _wait.result(self._native.backup(path_of("path", path)))
 
     async def delete_log(self) -> None:
         """Closes the topic, and deletes its messages and values from the log's file. Other topics in the file stay, and so does
@@ -383,7 +399,7 @@ class Topic(BaseTopic):
         """Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same."""
         self._native.set_nick(nick)
 
-    async def set_status(self, status: Bytes) -> None:
+    async def set_status(self, status: Content) -> None:
         """Sets what this node says of itself to other members, in at most 1,024 bytes."""
         self._native.set_status(status)
 
@@ -505,16 +521,19 @@ class JoinOptions(TypedDict, total=False):
     """How long the log keeps messages: 90 days by default. More is in :class:`LogConfig`."""
     config: TopicConfig | None
     """Options of this topic, instead of the node's."""
+    options: str | None
+    """Changes single options of this topic, as ``key=value`` with commas between them. All others stay those of
+    ``config``, or of the node."""
     rotation: SecretRotation | None
     """A callable ``(topic_id, unix_minute, secret_hash) -> seed``. All members must use the same. A thread of its
     own calls it."""
     nick: str | None
     """This node's name for people: see :meth:`Topic.set_nick`."""
-    status: Bytes | None
+    status: Content | None
     """What this node says of itself: see :meth:`Topic.set_status`."""
     on_request: RequestHandler | None
     """Answers the requests of other members (see :meth:`Topic.request`): a function that takes a :class:`Request` and returns
-    bytes. A coroutine function runs in the loop, in a task for each request, which is cancelled when the topic closes.
+    bytes or a text. A coroutine function runs in the loop, in a task for each request, which is cancelled when the topic closes.
     Any other function runs in a thread for each request. The member that asks gets the text of what it raises. The
     last handler that a program gives for a topic answers alone."""
     cancel_abandoned: bool
@@ -558,6 +577,8 @@ class Arguments:
         config, history = options.get("config"), options.get("history")
         if not isinstance(config, (TopicConfig, type(None))):
             raise TypeError(f"config: TopicConfig is needed, not {type(config).__name__}")
+        if (changes := options.get("options")) is not None:
+            config = _with_options(config or of_node, changes)
         if history is not None:
             config = _with_history(config or of_node, history)
         if (log := options.get("log")) is not None:
@@ -572,7 +593,7 @@ class Arguments:
         if self._on_request is not None or self._cancel_abandoned is not False:
             _check_handler(self._on_request, self._cancel_abandoned)
         folder, shown = options.get("access_dir"), (options.get("nick"), options.get("status"))
-        access = (None if folder is None else os.fspath(folder), options.get("access_source"))
+        access = (None if folder is None else path_of("access_dir", folder), options.get("access_source"))
         self._arguments = (name, secret, limit, config, self.rotation, shown, access, isinstance(log, OutboxPath))
 
     def begin(self, node: _dtt.Node) -> _dtt.Call[_dtt.Topic]:
@@ -592,6 +613,13 @@ def _check_handler(handler: RequestHandler | None, cancel_abandoned: bool) -> No
         raise TypeError("cancel_abandoned: on_request has to be a coroutine function; a thread cannot be cancelled")
     if not callable(handler):
         raise TypeError(f"on_request: a callable is needed, not {type(handler).__name__}")
+
+
+def _with_options(config: TopicConfig, text: str) -> TopicConfig:
+    for key in _dtt.parse_options(well_formed("options", text)):
+        if _dtt.is_node_option(key):
+            raise InvalidArgumentError(f"options: {key} is an option of the node, not of a topic")
+    return NodeConfig(topics=config).with_options(text).topics
 
 
 def _with_history(config: TopicConfig, history: int | timedelta) -> TopicConfig:

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, overload
 from dtt import _green, _logging, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
-from dtt._checks import Bytes, Duration, count, seconds
+from dtt._checks import Bytes, Content, Duration, count, path_of, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
 from dtt._members import Member, id_of
@@ -46,15 +46,19 @@ class Topic(BaseTopic):
 
     __slots__ = ()
 
-    def broadcast(self, content: Bytes) -> MessageId | None:
+    def broadcast(self, content: Content) -> MessageId | None:
         """Sends a message to the whole swarm, and returns its id: see :meth:`dtt.Topic.broadcast`."""
         return message_id(_wait.block(self._native.broadcast(content)))
 
-    def broadcast_neighbors(self, content: Bytes) -> None:
+    def post(self, content: Content) -> MessageId:
+        """Like :meth:`broadcast`, and the result is always an id: see :meth:`dtt.Topic.post`."""
+        return MessageId(*_wait.block(self._post(content)))
+
+    def broadcast_neighbors(self, content: Content) -> None:
         """Sends a message to the direct neighbors only: see :meth:`dtt.Topic.broadcast_neighbors`."""
         _wait.block(self._native.broadcast_neighbors(content))
 
-    def set(self, key: str, content: Bytes, *, stores: int | None = None, timeout: Duration = 30) -> None:
+    def set(self, key: str, content: Content, *, stores: int | None = None, timeout: Duration = 30) -> None:
         """Gives a key a new value on every member: see :meth:`dtt.Topic.set`."""
         _wait.block(self._native.set_value(key, content, *write_limits(stores, timeout)))
 
@@ -66,12 +70,16 @@ class Topic(BaseTopic):
         """Catches up, and returns the values whose keys match a filter: see :meth:`dtt.Topic.values`."""
         return _wait.block(self._native.values(filter, read_limit(timeout, wait)))
 
-    def request(self, member: Member | NodeId, content: Bytes, timeout: Duration = 30) -> bytes:
+    def local_values(self, filter: str = "#") -> dict[str, Value]:
+        """:meth:`values` with ``wait=False``: what this node has now."""
+        return self.values(filter, wait=False)
+
+    def request(self, member: Member | NodeId, content: Content, timeout: Duration = 30) -> bytes:
         """Asks one member, and returns what its program answers: see :meth:`dtt.Topic.request`."""
         return _wait.block(self._native.request(id_of(member), content, seconds("timeout", timeout)))
 
     def request_any(
-        self, content: Bytes, timeout: Duration = 30, *, nick: str | None = None, wait: Duration | None = None
+        self, content: Content, timeout: Duration = 30, *, nick: str | None = None, wait: Duration | None = None
     ) -> MemberResponse:
         """Asks any member that has a handler and is not busy: see :meth:`dtt.Topic.request_any`."""
         wait = None if wait is None else seconds("wait", wait)
@@ -140,7 +148,7 @@ class Topic(BaseTopic):
 
     def backup(self, path: str | os.PathLike[str]) -> None:
         """Writes a consistent copy of the log's file while the topic runs: see :meth:`dtt.Topic.backup`."""
-        _wait.block(self._native.backup(os.fspath(path)))
+        _wait.block(self._native.backup(path_of("path", path)))
 
     def delete_log(self) -> None:
         """Closes the topic, and deletes its messages and values from the log's file: see :meth:`dtt.Topic.delete_log`."""
@@ -150,7 +158,7 @@ class Topic(BaseTopic):
         """Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same."""
         self._native.set_nick(nick)
 
-    def set_status(self, status: Bytes) -> None:
+    def set_status(self, status: Content) -> None:
         """Sets what this node says of itself to other members, in at most 1,024 bytes."""
         self._native.set_status(status)
 

@@ -7,7 +7,7 @@ use dtt_embed::place::Joining;
 use pyo3::{IntoPyObjectExt, prelude::*};
 
 use crate::{
-    bytes::{buffer, text},
+    bytes::{buffer_or_text, text},
     call::{Call, nothing},
     config::{node_config, optional, seconds, topic_config},
     error::Fault,
@@ -67,7 +67,7 @@ impl Node {
         let timeout = timeout.map(|timeout| seconds("timeout", timeout)).transpose()?;
         let (nick, status) = shown;
         let nick = nick.map(|nick| text(&nick, "nick")).transpose()?;
-        let status = status.map(|status| buffer(&status, "status")).transpose()?;
+        let status = status.map(|status| buffer_or_text(&status, "status")).transpose()?;
         if let Some(config) = config.filter(|config| !config.is_none()) {
             options = options.config(topic_config(&config)?);
         }

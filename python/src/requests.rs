@@ -14,7 +14,7 @@ use pyo3::{
     types::{PyBytes, PyString},
 };
 
-use crate::{bytes::buffer, error::Fault, ids::NodeId, queue::wait, runtime::Engine};
+use crate::{bytes::buffer_or_text, error::Fault, ids::NodeId, queue::wait, runtime::Engine};
 
 /// The requests of a topic's members. It does not keep the topic open.
 #[pyclass(frozen, module = "dtt._dtt")]
@@ -72,7 +72,7 @@ impl Requests {
 impl Reply {
     /// Answers. It does nothing if the member no longer waits.
     fn answer(&self, content: &Bound<'_, PyAny>) -> PyResult<()> {
-        let content = buffer(content, "answer")?;
+        let content = buffer_or_text(content, "answer")?;
         match self.0.get()?.0.answer(content) {
             Err(error) if error.kind() != ErrorKind::Closed => Err(Fault::from(error).into()),
             _ => Ok(()),

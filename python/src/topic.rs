@@ -12,7 +12,7 @@ use pyo3::{
 };
 
 use crate::{
-    bytes::{buffer, text},
+    bytes::{buffer_or_text, text},
     call::{Call, nothing},
     config::seconds,
     error::Fault,
@@ -244,7 +244,7 @@ impl Topic {
 
     /// Sends a message to the whole swarm. Returns the parts of its id. On a topic of version 1 it has none.
     fn broadcast(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer(content, "content")?));
+        let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer_or_text(content, "content")?));
         let send = async move {
             match topic.protocol() {
                 Protocol::V1 => topic.broadcast(content).await.map(|()| None),
@@ -277,7 +277,7 @@ impl Topic {
 
     /// Sends a message to the direct neighbors only.
     fn broadcast_neighbors(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer(content, "content")?));
+        let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer_or_text(content, "content")?));
         Ok(Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }), nothing)?)
     }
 
@@ -289,7 +289,7 @@ impl Topic {
         stores: Option<usize>,
         timeout: f64,
     ) -> PyResult<Call> {
-        self.write(text(key, "key")?, Some(buffer(content, "content")?), stores, timeout)
+        self.write(text(key, "key")?, Some(buffer_or_text(content, "content")?), stores, timeout)
     }
 
     /// Deletes a key's value.
@@ -324,7 +324,7 @@ impl Topic {
     /// Asks one member, and waits for the answer for this many seconds at most. Returns bytes.
     fn request(&self, member: &Bound<'_, NodeId>, content: &Bound<'_, PyAny>, timeout: f64) -> PyResult<Call> {
         let (topic, member) = (self.0.get()?.clone(), member.get().0);
-        let (content, limit) = (buffer(content, "content")?, seconds("timeout", timeout)?);
+        let (content, limit) = (buffer_or_text(content, "content")?, seconds("timeout", timeout)?);
         let ask = async move { topic.request(member, content, limit).await };
         Ok(Call::begin(ask, |py, answer| Ok(PyBytes::new(py, &answer).into_any().unbind()))?)
     }
@@ -338,7 +338,7 @@ impl Topic {
         wait: Option<f64>,
     ) -> PyResult<Call> {
         let (topic, content, limit) =
-            (self.0.get()?.clone(), buffer(content, "content")?, seconds("timeout", timeout)?);
+            (self.0.get()?.clone(), buffer_or_text(content, "content")?, seconds("timeout", timeout)?);
         let nick = nick.map(|nick| text(nick, "nick")).transpose()?;
         let options = request_any_options(nick, wait.map(|wait| seconds("wait", wait)).transpose()?);
         let ask = async move { topic.request_any_with(content, limit, options).await };
@@ -370,7 +370,7 @@ impl Topic {
 
     /// Sets what this node says of itself.
     fn set_status(&self, status: &Bound<'_, PyAny>) -> PyResult<()> {
-        Ok(self.0.get()?.set_status(buffer(status, "status")?).map_err(Fault::from)?)
+        Ok(self.0.get()?.set_status(buffer_or_text(status, "status")?).map_err(Fault::from)?)
     }
 
     /// Joins peers. Each is a NodeId with relay URLs and socket addresses, both of which may be empty.

@@ -10,7 +10,7 @@ import logging
 import os
 import pickle
 import traceback
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any, cast
@@ -155,9 +155,9 @@ def test_calls_on_topics(testnet: dtt.Testnet) -> None:
                     await topic.broadcast(bytes(2**20 + 1))
                 with pytest.raises(dtt.TooLargeError, match="message: 3936 bytes, the limit is 3935 bytes"):
                     await topic.broadcast_neighbors(bytes(3936))
-                with pytest.raises(TypeError, match="content: a bytes-like object is needed, not str"):
-                    await topic.broadcast("text")  # type: ignore[arg-type]
-                with pytest.raises(TypeError, match="content: a bytes-like object is needed, not int"):
+                with pytest.raises(dtt.InvalidArgumentError, match="content: the text has a lone surrogate"):
+                    await topic.broadcast("Ada \ud83d")
+                with pytest.raises(TypeError, match="content: str or a bytes-like object is needed, not int"):
                     await topic.broadcast(5)  # type: ignore[arg-type]
                 with pytest.raises(TypeError, match="NodeId or NodeAddr"):
                     await topic.join_peers(["text"])  # type: ignore[list-item]
@@ -461,6 +461,24 @@ def test_an_option_that_does_not_exist_is_refused(kind: str) -> None:
 
 def test_options_as_keywords_are_those_of_the_dataclass() -> None:
     assert {field.name for field in dataclasses.fields(dtt.NodeConfig)} == set(dtt.NodeOptions.__annotations__)
+
+
+def test_an_option_or_a_path_that_is_cut_inside_an_emoji_is_a_wrong_argument(testnet: dtt.Testnet) -> None:
+    cut, ticket = "Ada \ud83d", dtt.Ticket.create()
+    with dtt.blocking.Node(testnet.node_config()) as node:
+        calls: dict[str, Callable[[], object]] = {
+            "state_dir": lambda: dtt.NodeConfig(state_dir=Path(cut)),
+            "relays": lambda: dtt.NodeConfig(relays=[cut]),
+            "text": lambda: dtt.NodeConfig().with_options(cut),
+            "relay_urls": lambda: dtt.NodeAddr(node.id, [cut]),
+            "log.path": lambda: node.join(ticket, log=cut),
+            "access_dir": lambda: node.join(ticket, access_dir=cut),
+            "options": lambda: node.join(ticket, options=cut),
+            "path": lambda: node.join(ticket).backup(cut),
+        }
+        for argument, call in calls.items():
+            with pytest.raises(dtt.InvalidArgumentError, match=f"^{argument}: the text has a lone surrogate"):
+                call()
 
 
 def test_a_text_without_a_form_in_utf_8_is_refused_and_not_shown(testnet: dtt.Testnet) -> None:

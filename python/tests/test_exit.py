@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+import subprocess
+import sys
 import time
 
 import pytest
-from conftest import run_program
+from conftest import PATIENCE, run_program
 
 import dtt
 import dtt.blocking
@@ -199,3 +202,37 @@ def test_peers_are_told_at_the_end(testnet: dtt.Testnet) -> None:
                 break
         print(f"told {time.monotonic() - ended:.2f} s after the end")
         assert time.monotonic() - ended < 10
+
+
+DRAINS = """
+asked = threading.Event()
+
+def handler(request):
+    asked.set()
+    threading.Event().wait()
+
+node = blocking.Node(config.with_options("close_timeout=20min")).start()
+topic = node.join("drains", secret=b"s", on_request=handler)
+asked.wait()
+ends_here()
+"""
+
+
+def test_the_end_waits_for_an_open_request_as_long_as_close_timeout_allows(testnet: dtt.Testnet) -> None:
+    async def main(program: subprocess.Popen[bytes]) -> None:
+        assert program.stdout is not None
+        async with dtt.Node(testnet.node_config()) as node, node.join("drains", secret=b"s") as topic:
+            request = asyncio.create_task(topic.request_any(b"", PATIENCE))
+            await asyncio.to_thread(program.stdout.readline)
+            # With the default timeout, the request would be lost after 1 s.
+            await asyncio.sleep(3)
+            assert not request.done()
+            request.cancel()
+            assert await asyncio.to_thread(program.wait, PATIENCE) == 0
+
+    command = [sys.executable, "-c", HEAD + DRAINS, ",".join(testnet.bootstrap)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as program:
+        try:
+            asyncio.run(main(program))
+        finally:
+            program.kill()

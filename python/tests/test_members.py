@@ -81,14 +81,14 @@ def test_what_a_member_may_say(testnet: dtt.Testnet) -> None:
             ({"nick": 33 * "é"}, ValueError, "nick: 66 bytes, at most 64 are allowed"),
             ({"nick": b"Ada"}, TypeError, "nick: str is needed, not bytes"),
             ({"status": bytes(1025)}, ValueError, "status: 1025 bytes, at most 1024 are allowed"),
-            ({"status": "idle"}, TypeError, r"status: a bytes-like object is needed, not str \(encode it\)"),
+            ({"status": 5}, TypeError, "status: str or a bytes-like object is needed, not int"),
         ):
             with pytest.raises(kind, match=told):
                 node.join("said", secret="s", **options)
         with node.join("said", secret="s") as topic:
             with pytest.raises(ValueError, match="nick: 66 bytes"):
                 topic.set_nick(33 * "é")
-            with pytest.raises(TypeError, match="status: a bytes-like object is needed, not NoneType"):
+            with pytest.raises(TypeError, match="status: str or a bytes-like object is needed, not NoneType"):
                 topic.set_status(None)  # type: ignore[arg-type]
         old = dtt.TopicConfig(protocol="v1", dht=testnet.node_config().topics.dht)
         with node.join("said", secret="s", config=old) as topic:

@@ -96,7 +96,7 @@ def test_each_reason_for_no_answer_is_an_exception_of_its_own(
             assert not caplog.messages
             assert await told(b"fail") == "RefusedError: the member refuses the request: KeyError"
             assert caplog.messages == ["a handler of requests raised"]
-            wrong = "answer: a bytes-like object is needed, not NoneType"
+            wrong = "answer: str or a bytes-like object is needed, not NoneType"
             assert await told(b"") == f"RefusedError: the member refuses the request: {wrong}"
             large = "message: 1048577 bytes, the limit is 1048576 bytes"
             assert await told(b"large") == f"RefusedError: the member refuses the request: {large}"
@@ -108,8 +108,8 @@ def test_each_reason_for_no_answer_is_an_exception_of_its_own(
                 await a.request(node_of(a), b"")
             with pytest.raises(TypeError, match="member: a Member or NodeId is needed, not str"):
                 await a.request(str(two), b"")  # type: ignore[arg-type]
-            with pytest.raises(TypeError, match="content: a bytes-like object is needed, not str"):
-                await a.request(two, "text")  # type: ignore[arg-type]
+            with pytest.raises(TypeError, match="content: str or a bytes-like object is needed, not int"):
+                await a.request(two, 5)  # type: ignore[arg-type]
             await b.close()
             assert await told(b"") == "NotAMemberError: no member: it has left the topic"
             await a.close()

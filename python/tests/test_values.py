@@ -23,8 +23,8 @@ def test_a_blocking_watch_times_out_skips_and_ends(tmp_path: Path) -> None:
         assert (value, value.content, value.author) == (topic.get("key"), b"99", node.id)
         topic.delete("key")
         assert (topic.values(wait=False), topic.stats().value_keys) == ({}, 1)
-        with pytest.raises(TypeError, match="content: a bytes-like object"):
-            topic.set("key", "text")  # type: ignore[arg-type]
+        with pytest.raises(TypeError, match="content: str or a bytes-like object"):
+            topic.set("key", 5)  # type: ignore[arg-type]
     assert [value.content for value in watch] == [None]
 
 
@@ -50,3 +50,24 @@ def test_a_canceled_wait_loses_no_value(tmp_path: Path) -> None:
                 assert value == topic.get("key")
 
     asyncio.run(main())
+
+
+def test_text_is_sent_as_utf_8(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    with blocking.Node(testnet.node_config()) as node:
+        topic = node.join(dtt.Ticket.create(), log=tmp_path / "log")
+        topic.set("key", "Zoë")
+        sent = topic.post("Zoë")
+        (stored,) = topic.stored_before()
+        assert isinstance(stored, dtt.Received)
+        assert (stored.content, stored.number) == ("Zoë".encode(), sent.number)
+        assert topic.local_values()["key"].content == "Zoë".encode()
+
+
+def test_a_join_takes_options_of_the_topic_as_text(testnet: dtt.Testnet) -> None:
+    with blocking.Node(testnet.node_config()) as node:
+        with pytest.raises(dtt.InvalidArgumentError, match="options: relays is an option of the node"):
+            node.join("options", secret="s", options="relays=disabled")
+        topic = node.join("options", secret="s", options="protocol=v1")
+        with pytest.raises(dtt.InvalidArgumentError, match="version 1"):
+            topic.post("no id")
+        assert (topic.protocol, topic.stats().sent) == ("v1", 0)
