@@ -45,9 +45,9 @@ class Name:
 
 @dataclass(frozen=True)
 class Hole:
-    """A language has nothing for a row. Without a reason, it should have."""
+    """A language has nothing for a row."""
 
-    reason: str | None
+    reason: str
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class Row:
     type: str
     member: str
     cells: dict[str, Name | Hole]
-    #: The form of it that Rust's driver uses, or None if no scenario does.
+    #: The form of it that Rust's driver uses, or None if no scenario can.
     in_suite: str | None
 
     def has_names(self) -> bool:
@@ -100,8 +100,6 @@ def by_language(section: Mapping[str, str]) -> dict[str, str]:
 
 
 def cell(text: str, pattern: str, words: dict[str, str]) -> Name | Hole:
-    if text == "missing":
-        return Hole(None)
     if text.startswith("none: "):
         return Hole(text.removeprefix("none: "))
     name, _, parameter = text.format_map(words).removesuffix(")").partition("(")
@@ -130,7 +128,7 @@ def read_table(root: Path) -> Table:
                 text = entries.get(like, entries.get("others", patterns.get(like, "")))
                 cells[language] = cell(text, patterns.get(like, ""), spellings(type, member))
             in_suite = entries.get("suite", member)
-            rows.append(Row(type, member, cells, None if in_suite == "no" else in_suite))
+            rows.append(Row(type, member, cells, None if in_suite.startswith("none: ") else in_suite))
     sources = {title: ini[title]["source"] for title in ini.sections() if "source" in ini[title]}
     return Table(rows, sources, " ".join(ini["outside"].values()).split(), patterns_by_type)
 
@@ -215,8 +213,6 @@ def listing(type: str, cells: Mapping[str, Name | Hole], reasons: list[str]) -> 
         if isinstance(entry, Name):
             is_own_type = entry.scope in (type, snake(type))
             shown = f"`{Name('', entry.member, entry.parameter) if is_own_type else entry}`"
-        elif entry.reason is None:
-            shown = "**missing**"
         else:
             if entry.reason not in reasons:
                 reasons.append(entry.reason)
@@ -268,9 +264,8 @@ def main() -> int:
     elif present != wanted:
         problems.append(f"{PAGE} is stale: run tests/conformance/calls.py")
 
-    missing = sum(entry == Hole(None) for row in table.rows for entry in row.cells.values())
     untested = sum(row.has_names() and not row.in_suite for row in table.rows)
-    print(*problems, f"{len(table.rows)} rows, {missing} missing names, {untested} rows outside the suite", sep="\n")
+    print(*problems, f"{len(table.rows)} rows, {untested} that no scenario can use", sep="\n")
     return 1 if problems else 0
 
 

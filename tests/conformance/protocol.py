@@ -33,6 +33,7 @@ class Outcome:
     text: str
     code: int | None = None
     is_written: bool = False
+    is_log_locked: bool = False
 
 
 @dataclass
@@ -50,10 +51,10 @@ class Command:
         assert outcome.kind == "ok", f"{self.line}: {outcome}"
         return outcome.text
 
-    async def fails(self, code: Code, text: str = "", *, is_written: bool = False) -> None:
+    async def fails(self, code: Code, text: str = "", *, is_written: bool = False, is_log_locked: bool = False) -> None:
         outcome = await self.outcome
         assert outcome.code == code and text in outcome.text, f"{self.line}: {outcome}, not {code.name} {text}"
-        assert outcome.is_written == is_written, f"{self.line}: {outcome}"
+        assert (outcome.is_written, outcome.is_log_locked) == (is_written, is_log_locked), f"{self.line}: {outcome}"
 
     async def until(self, holds: Callable[[], bool]) -> None:
         """Waits until something is true of the items."""
@@ -128,4 +129,5 @@ class Driver:
         del self.commands[command.id]
         code = int(words.pop(0)) if kind == "error" else None
         is_written = kind == "error" and words.pop(0) == "true"
-        command.outcome.set_result(Outcome(kind, " ".join(words), code, is_written))
+        is_log_locked = kind == "error" and words.pop(0) == "true"
+        command.outcome.set_result(Outcome(kind, " ".join(words), code, is_written, is_log_locked))

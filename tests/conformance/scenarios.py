@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import itertools
 import json
 import resource
+import secrets
 import shutil
 import socket
 import sys
@@ -96,6 +98,11 @@ def present(items: list[list[str]]) -> dict[str, tuple[str, str]]:
 def table(items: list[list[str]]) -> dict[bytes, bytes | None]:
     """The last content of each key, which is None if the key was deleted."""
     return {bytes.fromhex(key): None if data == "deleted" else bytes.fromhex(data) for key, data, *_ in items}
+
+
+def has(command: Command, *item: str) -> Coroutine[Any, Any, None]:
+    """Waits until the command has given this item."""
+    return command.until(lambda: list(item) in command.items)
 
 
 _names = (f"n{number}" for number in itertools.count())
@@ -215,6 +222,12 @@ class World:
         for call in calls:
             self.driver.begin("answer", call.id, call.content)
         assert {await call.end for call in calls} == {"resumed"}
+
+    async def stop_with_short_timeout(self, node: Node) -> None:
+        """For a node with a short `close_timeout`, which C reports as an error if it has run out."""
+        self._nodes.remove(node)
+        outcome = await self.driver.begin("stop", node.name).outcome
+        assert outcome.kind == "ok" or outcome.code == Code.TIMEOUT, outcome
 
     async def close(self) -> None:
         await asyncio.gather(*(self.driver.do("stop", node.name) for node in self._nodes))
@@ -481,13 +494,14 @@ async def sees(watch: Command, members: dict[str, tuple[str, str]]) -> None:
 
 @scenario
 async def members_are_described_at_the_join_and_after_it(world: World) -> None:
-    watcher = await world.alone()
+    began, watcher = time.time(), await world.alone()
     watch = world.driver.begin("watch", watcher.name)
     node, ticket = await world.node(), await world.driver.do("create")
     for nick, status, text in (("x" * 65, "", "nick"), ("", "x" * 1025, "status")):
         await world.driver.begin("join", "none", node.name, ticket, nick, status, "").fails(Code.INVALID_ARGUMENT, text)
     member = await world.meet(watcher, node, "Zoë", "idle")
     await sees(watch, {node.id: ("Zoë", "idle")})
+    assert began - 1 <= int(watch.items[-1][4]) / 1000 <= time.time() + 1
     for turn in range(TIMES):
         card = (str(turn) * 64, str(turn) * 1024)
         await world.driver.begin("describe", member.name, card[0] + "!", "").fails(Code.INVALID_ARGUMENT, "nick")
@@ -639,7 +653,8 @@ async def members_have_a_path_and_strangers_none(world: World) -> None:
 @scenario
 async def an_invitation_admits_one_lasting_key_with_its_role(world: World) -> None:
     do, begin, node = world.driver.do, world.driver.begin, await world.keyed()
-    owner = await world.join(node, await do("managed", node.id))
+    owner = Topic(next(_names), node)
+    await do("create_topic", owner.name, node.name)
     used, canceled = [await do("invite", owner.name, READER, NO_TIMEOUT) for _ in range(2)]
     await do("revoke", owner.name, canceled)
     await begin("invite", owner.name, READER, 999).fails(Code.INVALID_ARGUMENT, "expires")
@@ -669,8 +684,8 @@ async def an_admin_admits_keys_and_removes_one_which_is_told(world: World) -> No
     changed, told = begin("access", owner.name, 2), begin("access", writer.name, 3)
     await do("remove", admin.name, lost.id)
     for found in await changed.ok(), await do("access", admin.name, ""):
-        version, signer, *keys = found.split(",")
-        assert (version, signer) == ("3", node.id)
+        version, signer, has_conflict, *keys = found.split(",")
+        assert (version, signer, has_conflict) == ("3", node.id, "false")
         assert set(keys) == {f"{node.id}={ADMIN}", f"{admin.node.id}={ADMIN}", f"{absent.id}={WRITER}", lost.id}
     await told.fails(Code.REFUSED, "removed")
     await begin("broadcast", writer.name, b"after").fails(Code.REFUSED, "removed")
@@ -797,6 +812,9 @@ async def a_watch_tells_present_values_from_changes(world: World) -> None:
         await watch.until(partial(lambda items: len(items) == 3, watch.items))
         flags = {bytes.fromhex(content): replayed for _, content, _, _, replayed in watch.items}
         assert flags == {b"1": "true", b"2": "false", b"3": "false"}
+    for _ in range(TIMES):
+        ((_, content, _, _, replayed),) = await world.driver.items("first", writer.name, b"old")
+        assert (bytes.fromhex(content), replayed) == (b"2", "true")
 
 
 @scenario
@@ -805,7 +823,102 @@ async def a_port_that_is_taken_is_no_error_of_the_disk(world: World) -> None:
         raise Refused("bind_addresses")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
         taken.bind(("127.0.0.1", 0))
-        await world.driver.begin("node", "none", f"bind_addresses=127.0.0.1:{taken.getsockname()[1]}").fails(Code.BIND)
+        port = taken.getsockname()[1]
+        await world.driver.begin("node", "none", f"bind_addresses=127.0.0.1:{port}").fails(Code.BIND)
+        testnet = world.driver.begin("testnet", port)
+        if (await testnet.outcome).text != "impossible":
+            await testnet.fails(Code.BIND, str(port))
+
+
+@scenario
+async def a_log_that_another_process_has_locked_is_told_from_other_errors(world: World) -> None:
+    path, ticket = world.folder / "log", await world.driver.do("create")
+    node = await world.node(f"log.path={path}")
+    await world.driver.do("close", (await world.join(node, ticket)).name)
+    with path.open("rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        refused = world.driver.begin("join", "none", node.name, ticket, "", "", "")
+        await refused.fails(Code.INVALID_ARGUMENT, "another process", is_log_locked=True)
+    await world.join(node, ticket)
+
+
+@scenario
+async def a_join_takes_options_a_schedule_and_a_timeout(world: World) -> None:
+    do, half_hour, change = world.driver.do, 1_800_000, 1_000_000_000_000
+    writer, outsider = Topic(next(_names), await world.node()), await world.node()
+    reader = Topic(next(_names), await world.node("values.size=1KiB"))
+    begins = await do("join_with", writer.name, writer.node.name, await do("create"), MAX_PAYLOAD, "", change, "new")
+    assert int(begins) == change - change % half_hour + half_hour
+    ticket = await do("ticket", writer.name)
+    excluded = world.driver.begin("join_with", "none", outsider.name, ticket, MAX_PAYLOAD, 500, change, "other")
+    await do("join_with", reader.name, reader.node.name, ticket, MAX_PAYLOAD // 2, NO_TIMEOUT, change, "new")
+    assert (await do("about", reader.name)).split(",")[2] == str(MAX_PAYLOAD // 2)
+    await excluded.fails(Code.TIMEOUT)
+    # The node's other options stay.
+    await world.driver.begin("set", reader.name, b"key", "", NO_TIMEOUT, bytes(1024)).fails(Code.REFUSED, "1024 bytes")
+
+    # A message above the reader's own limit is missing for it.
+    queue = await world.queue(reader)
+    await do("joined", writer.name)
+    await do("broadcast", writer.name, b"0", b"1")
+    items = await world.driver.items("read", queue, 2)
+    await do("broadcast", writer.name, bytes(MAX_PAYLOAD), b"3")
+    missed, last = await world.driver.items("read", queue, 1)
+    assert contents([*items, last]) == [b"0", b"1", b"3"]
+    assert missed == ["missed", "1", writer.node.id, "2", last[5]]
+
+
+@scenario
+async def a_dialed_peer_comes_and_goes_as_a_neighbor(world: World) -> None:
+    do, begin, topic_id = world.driver.do, world.driver.begin, "ab" * 32
+    first, second = [Topic(next(_names), await world.node()) for _ in range(2)]
+    # Neither can read the other's records, so only the address makes them meet.
+    for topic, secret in (first, "one"), (second, "other"):
+        await do("join_id", topic.name, topic.node.name, topic_id, secret)
+    assert (await do("about", first.name)).startswith(f"{topic_id},1,")
+    observing = begin("observe", await world.queue(first))
+    await do("dial", first.name, second.node.name)
+    neighborhood = [["state", "true"], ["up", second.node.id]]
+    for item in neighborhood:
+        await has(observing, *item)
+
+    # A later queue begins with the present state. Closing it ends only that queue.
+    later = await world.queue(first)
+    drained = begin("drain", later)
+    assert await drained.ok() == "impossible" or drained.items[:2] == neighborhood, drained
+    await do("unsubscribe", later)
+    await do("observe", later)
+
+    assert await do("is_closed", second.node.name) == "false"
+    await do("stop", second.node.name)
+    assert await do("is_closed", second.node.name) == "true"
+    await has(observing, "down", second.node.id)
+    await observing.until(lambda: [item for item in observing.items if item[0] == "state"][-1] == ["state", "false"])
+
+
+@scenario
+async def two_nodes_with_one_key_are_both_told(world: World) -> None:
+    ticket, key = await world.driver.do("create"), secrets.token_bytes(32)
+    first = await world.join(await world.node(key=key), ticket)
+    if world.is_page:
+        await world.driver.begin("keyed", "none", "", key).fails(Code.INVALID_ARGUMENT, "another tab or node uses it")
+        raise Refused("a key that is in use")
+    for twin in first, await world.join(await world.node(key=key), ticket):
+        await has(world.driver.begin("observe", await world.queue(twin)), "key_in_use")
+
+
+@scenario
+async def a_request_is_taken_from_a_queue_or_lost_when_its_node_closes(world: World) -> None:
+    client, server = await world.pair("close_timeout=200ms")
+    serving, request = world.driver.begin("serve", server.name), world.ask_any(client, b"job")
+    if await serving.ok() == "impossible":
+        await world.driver.do("handle", server.name, "plain")
+    assert await request.ok() == f"{server.node.id},{b'job'.hex()}"
+
+    await world.driver.do("handle", server.name, "cancelable")
+    ((request, _),) = await world.hold(client, server, 1)
+    await world.stop_with_short_timeout(server.node)
+    await request.fails(Code.LOST)
 
 
 @scenario
@@ -827,6 +940,7 @@ async def a_message_says_who_sent_it_when_and_to_whom(world: World) -> None:
         "read", await world.queue(newcomer), 1
     )
     assert replayed == "true"
+    await has(world.driver.begin("observe", await world.queue(newcomer)), "history_end")
 
 
 @scenario
@@ -852,6 +966,8 @@ async def a_name_and_a_secret_make_a_topic(world: World) -> None:
         ids.append((await do("about", topic)).split(",")[0])
     assert ids[0] == ids[1] != ids[2]
     assert await do("inspect", await do("ticket", topic)) == "team,,false"
+    derived = await world.join(node, await do("derive", "team", "secret"))
+    assert (await do("about", derived.name)).split(",")[0] == ids[0]
     assert await do("inspect", await do("managed", node.id)) == f",{node.id},false"
 
 

@@ -5,6 +5,7 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.HexFormat;
@@ -55,8 +56,8 @@ public final class Driver {
             say(id, "canceled");
         } catch (Exception thrown) {
             Throwable error = thrown instanceof ExecutionException ? thrown.getCause() : thrown;
-            if (error instanceof DttFailure failure) say(id, "error", failure.getCode(), failure.isWritten(), error);
-            else say(id, "error", 0, false, error);
+            if (error instanceof DttFailure failure) say(id, "error", failure.getCode(), failure.isWritten(), failure.isLogLocked(), error);
+            else say(id, "error", 0, false, false, error);
         }
     }
 
@@ -71,7 +72,7 @@ public final class Driver {
             }
             case "keyed" -> {
                 SecretKey key = words[2].isEmpty() ? SecretKey.generate() : SecretKey.of(HEX.parseHex(words[2]));
-                var config = testnet.nodeConfig().withOptions(words[1]).toBuilder().secretKey(key);
+                var config = Testnet.nodeConfig(testnet.getBootstrap()).withOptions(words[1]).toBuilder().secretKey(key);
                 nodes.put(name, Node.spawn(config.build()).get());
                 return nodes.get(name).getId().getHex();
             }
@@ -109,6 +110,40 @@ public final class Driver {
                 topics.put(name, nodes.get(words[1]).joinWith(Ticket.of(words[2]), new JoinOptions().access(access)).get());
             }
             case "join_name" -> topics.put(name, nodes.get(words[1]).join(words[2], words[3]).get());
+            case "join_with" -> {
+                SecretSchedule schedule = new SecretSchedule();
+                Instant begins = schedule.change(Instant.ofEpochMilli(Long.parseLong(words[5])), words[6].getBytes(UTF_8));
+                DeliveryConfig delivery = DeliveryConfig.builder().maxPayload(Long.parseLong(words[3])).build();
+                JoinOptions options = new JoinOptions().config(TopicConfig.builder().delivery(delivery).build()).rotation(schedule);
+                if (!words[4].isEmpty()) options.timeout(time(words[4]));
+                topics.put(name, nodes.get(words[1]).joinWith(Ticket.of(words[2]), options).get());
+                return String.valueOf(begins.toEpochMilli());
+            }
+            case "join_id" -> topics.put(name, nodes.get(words[1]).join(new TopicId(words[2]), words[3].getBytes(UTF_8)).get());
+            case "create_topic" -> topics.put(name, nodes.get(words[1]).join(Ticket.managed(nodes.get(words[1]).getId())).get());
+            case "derive" -> {
+                return Ticket.ofSecret(name, words[1]).get().getText();
+            }
+            case "dial" -> topic.joinPeers(List.of(nodes.get(words[1]).address())).get();
+            case "is_closed" -> {
+                return String.valueOf(nodes.get(name).isClosed());
+            }
+            case "testnet", "serve" -> {
+                return "impossible";
+            }
+            case "observe" -> {
+                for (Event event : queues.get(name).each()) tellState(id, event);
+            }
+            case "drain" -> {
+                for (Event event; (event = queues.get(name).tryNext()) != null; ) tellState(id, event);
+            }
+            case "unsubscribe" -> queues.get(name).close();
+            case "first" -> {
+                CompletableFuture<Value> first = new CompletableFuture<>();
+                AutoCloseable watch = topic.watch(text(words[1]), first::complete);
+                tell(id, first.get());
+                watch.close();
+            }
             case "any_with" -> {
                 var response = topic.requestAny(HEX.parseHex(words[1]), time(words[2]), words[3], words[4].isEmpty() ? null : time(words[4])).get();
                 return response.getMember().getHex() + "," + HEX.formatHex(response.getContent());
@@ -165,7 +200,7 @@ public final class Driver {
             case "remove" -> topic.remove(new NodeId(words[1])).get();
             case "access" -> {
                 AccessList list = words[1].isEmpty() ? topic.access() : topic.accessAfter(Long.parseLong(words[1])).get();
-                var text = new StringBuilder(list.getVersion() + "," + list.getOwner().getHex());
+                var text = new StringBuilder(list.getVersion() + "," + list.getOwner().getHex() + "," + list.getHasConflict());
                 list.getMembers().forEach(entry -> text.append("," + entry.getId().getHex() + "=" + entry.getRole().ordinal()));
                 list.getRemoved().forEach(key -> text.append("," + key.getHex()));
                 return text.toString();
@@ -210,7 +245,10 @@ public final class Driver {
                 Topic of = topics.get(words[1]);
                 queues.put(name, words[2].isEmpty() ? of.subscribe() : of.subscribeAfter(Long.parseLong(words[2])));
             }
-            case "stored" -> queues.put(name, topics.get(words[1]).storedAfter(Long.parseLong(words[2])));
+            case "stored" -> {
+                Topic of = topics.get(words[1]);
+                queues.put(name, words[2].equals("0") ? of.storedAfter() : of.storedAfter(Long.parseLong(words[2])));
+            }
             case "read" -> {
                 Event event;
                 for (int left = Integer.parseInt(words[1]); left > 0 && (event = queues.get(name).take()) != null; ) {
@@ -327,11 +365,22 @@ public final class Driver {
                     m.getScope() == MessageScope.NEIGHBORS);
         }
         if (event instanceof Event.Lagged lagged) say(id, "item lagged", lagged.getMissed());
-        if (event instanceof Event.Missed missed) say(id, "item missed", missed.getCount());
+        if (event instanceof Event.Missed missed) {
+            say(id, "item missed", missed.getCount(), missed.getAuthor().getHex(), missed.getFirst(), missed.getSession());
+        }
+    }
+
+    private static void tellState(String id, Event event) {
+        if (event instanceof Event.NeighborUp up) say(id, "item up", up.getPeer().getHex());
+        if (event instanceof Event.NeighborDown down) say(id, "item down", down.getPeer().getHex());
+        if (event instanceof Event.StateChanged changed) say(id, "item state", changed.getState() == TopicState.JOINED);
+        if (event instanceof Event.HistoryEnd) say(id, "item history_end");
+        if (event instanceof Event.KeyInUse) say(id, "item key_in_use");
     }
 
     private static void tell(String id, String kind, Member member) {
-        say(id, "item", kind, member.getId().getHex(), member.getNick(), new String(member.getStatus(), UTF_8));
+        long since = member.getSince() == null ? 0 : member.getSince().toEpochMilli();
+        say(id, "item", kind, member.getId().getHex(), member.getNick(), new String(member.getStatus(), UTF_8), since);
     }
 
     private static void say(Object... words) {

@@ -3,7 +3,9 @@ package conformance
 
 import dtt.*
 import kotlinx.coroutines.*
+import kotlinx.coroutines.flow.first
 import java.io.PrintStream
+import java.time.Instant
 import java.util.HexFormat
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.atomic.AtomicInteger
@@ -41,12 +43,24 @@ private fun tell(id: String, event: Event) {
             say(id, "item message", author?.hex, number, cursor, hex.formatHex(content), sent, flags)
         }
         is Event.Lagged -> say(id, "item lagged", event.missed)
-        is Event.Missed -> say(id, "item missed", event.count)
+        is Event.Missed -> say(id, "item missed", event.count, event.author.hex, event.first, event.session)
         else -> Unit
     }
 }
 
-private fun tell(id: String, kind: String, member: Member) = say(id, "item", kind, member.id.hex, member.nick, member.status.decodeToString())
+private fun tell(id: String, kind: String, member: Member) =
+    say(id, "item", kind, member.id.hex, member.nick, member.status.decodeToString(), member.since?.toEpochMilli())
+
+private fun tellState(id: String, event: Event) {
+    when (event) {
+        is Event.NeighborUp -> say(id, "item up", event.peer.hex)
+        is Event.NeighborDown -> say(id, "item down", event.peer.hex)
+        is Event.StateChanged -> say(id, "item state", event.state == TopicState.JOINED)
+        is Event.HistoryEnd -> say(id, "item history_end")
+        is Event.KeyInUse -> say(id, "item key_in_use")
+        else -> Unit
+    }
+}
 
 private fun text(word: String) = hex.parseHex(word).decodeToString().replace('\ufffd', '\ud800')
 
@@ -63,7 +77,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         "node" -> return Node.spawn(testnet.nodeConfig().withOptions(words[1])).also { nodes[words[0]] = it }.id.hex
         "keyed" -> {
             val key = if (words[2].isEmpty()) SecretKey.generate() else SecretKey.of(hex.parseHex(words[2]))
-            val config = testnet.nodeConfig().withOptions(words[1]).copy(secretKey = key)
+            val config = Testnet.nodeConfig(testnet.bootstrap).withOptions(words[1]).copy(secretKey = key)
             return Node.spawn(config).also { nodes[words[0]] = it }.id.hex
         }
         "managed" -> return Ticket.managed(NodeId(words[0])).text
@@ -82,6 +96,26 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
             topics[words[0]] = nodes.getValue(words[1]).join(Ticket.of(words[2]), access)
         }
         "join_name" -> topics[words[0]] = nodes.getValue(words[1]).join(words[2], words[3])
+        "join_with" -> {
+            val schedule = SecretSchedule()
+            val begins = schedule.change(Instant.ofEpochMilli(words[5].toLong()), words[6].encodeToByteArray())
+            val config = TopicConfig(delivery = DeliveryConfig(maxPayload = words[3].toUInt()))
+            topics[words[0]] = nodes.getValue(words[1]).join(Ticket.of(words[2]), words[4].toLongOrNull()?.milliseconds, config, schedule)
+            return "${begins.toEpochMilli()}"
+        }
+        "join_id" -> topics[words[0]] = nodes.getValue(words[1]).join(TopicId(words[2]), words[3].encodeToByteArray())
+        "create_topic" -> {
+            val node = nodes.getValue(words[1])
+            topics[words[0]] = node.join(Ticket.managed(node.id))
+        }
+        "derive" -> return Ticket.ofSecret(words[0], words[1]).text
+        "dial" -> topic().joinPeers(listOf(nodes.getValue(words[1]).address()))
+        "is_closed" -> return "${nodes.getValue(words[0]).isClosed}"
+        "testnet", "serve" -> return "impossible"
+        "observe" -> queues.getValue(words[0]).collect { tellState(id, it) }
+        "drain" -> while (true) tellState(id, queues.getValue(words[0]).tryNext() ?: break)
+        "unsubscribe" -> queues.getValue(words[0]).close()
+        "first" -> tell(id, topic().watch(text(words[1])).first())
         "any_with" -> {
             val response = topic().requestAny(hex.parseHex(words[1]), time(2), nick = words[3], wait = words[4].toLongOrNull()?.milliseconds)
             return "${response.member.hex},${hex.formatHex(response.content)}"
@@ -128,7 +162,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         "access" -> {
             val list = if (words[1].isEmpty()) topic().access() else topic().accessAfter(words[1].toULong())
             val keys = list.members.map { "${it.id.hex}=${it.role.ordinal}" } + list.removed.map { it.hex }
-            return "${list.version},${list.owner.hex},${keys.joinToString(",")}"
+            return "${list.version},${list.owner.hex},${list.hasConflict},${keys.joinToString(",")}"
         }
         "path" -> return nodes.getValue(words[0]).path(NodeId(words[1]))?.run { "$relayed,${roundTrip.inWholeMilliseconds}" } ?: "none"
         "stop" -> nodes.getValue(words[0]).closeAndWait()
@@ -206,8 +240,8 @@ fun main() {
                 when (error) {
                     null -> Unit
                     is CancellationException -> say(id, "canceled")
-                    is DttFailure -> say(id, "error", error.code, error.isWritten, error)
-                    else -> say(id, "error", 0, false, error)
+                    is DttFailure -> say(id, "error", error.code, error.isWritten, error.isLogLocked, error)
+                    else -> say(id, "error", 0, false, false, error)
                 }
             }
         }

@@ -56,26 +56,39 @@ func bytes(_ hex: String) -> Data {
     throw CancellationError()
 }
 
-func tell(_ id: String, _ event: Event) {
+func unixMilliseconds(_ time: Date?) -> Int64 { Int64((time?.timeIntervalSince1970 ?? 0) * 1000) }
+
+func tell(_ id: String, _ event: Event, session: UInt64? = nil) {
     switch event {
     case .received(let message):
-        let sent = "\(message.session!) \(Int64(message.sentAt!.timeIntervalSince1970 * 1000)) \(message.deliveredFrom.hex)"
+        let sent = "\(message.session!) \(unixMilliseconds(message.sentAt)) \(message.deliveredFrom.hex)"
         let flags = "\(message.signed) \(message.replayed) \(message.late) \(message.direct) \(message.scope == .neighbors)"
         say("\(id) item message \(message.author!.hex) \(message.number!) \(message.cursor ?? 0) \(hex(message.content)) \(sent) \(flags)")
     case .lagged(let missed): say("\(id) item lagged \(missed ?? 0)")
-    case .missed(_, _, let count): say("\(id) item missed \(count)")
+    case .missed(let author, let first, let count): say("\(id) item missed \(count) \(author.hex) \(first) \(session ?? 0)")
+    default: break
+    }
+}
+
+func tellState(_ id: String, _ event: Event) {
+    switch event {
+    case .neighborUp(let peer): say("\(id) item up \(peer.hex)")
+    case .neighborDown(let peer): say("\(id) item down \(peer.hex)")
+    case .stateChanged(let state): say("\(id) item state \(state == .joined)")
+    case .historyEnd: say("\(id) item history_end")
+    case .keyInUse: say("\(id) item key_in_use")
     default: break
     }
 }
 
 func tell(_ id: String, _ kind: String, _ member: Member) {
-    say("\(id) item \(kind) \(member.id.hex) \(member.nick) \(String(decoding: member.status, as: UTF8.self))")
+    say("\(id) item \(kind) \(member.id.hex) \(member.nick) \(String(decoding: member.status, as: UTF8.self)) \(unixMilliseconds(member.since))")
 }
 
 func text(_ word: String) -> String { String(decoding: bytes(word), as: UTF8.self) }
 
 func tell(_ id: String, _ value: Value) {
-    let sentAt = Int64(value.sentAt.timeIntervalSince1970 * 1000)
+    let sentAt = unixMilliseconds(value.sentAt)
     say("\(id) item \(hex(Data(value.key.utf8))) \(value.content.map(hex) ?? "deleted") \(value.author.hex) \(sentAt) \(value.replayed)")
 }
 
@@ -89,7 +102,8 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     func time(_ place: Int) -> Duration { .milliseconds(Int(words[place])!) }
     switch verb {
     case "node", "keyed":
-        var config = try testnet.nodeConfig.withOptions(words[1])
+        let base = verb == "keyed" ? Testnet.nodeConfig(bootstrap: testnet.bootstrap) : testnet.nodeConfig
+        var config = try base.withOptions(words[1])
         if verb == "keyed" { config.secretKey = words[2].isEmpty ? SecretKey.generate() : try SecretKey(bytes: bytes(words[2])) }
         let node = try await Node(config)
         nodes[words[0]] = node
@@ -117,6 +131,27 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         let access = AccessSources(dir: words[3].isEmpty ? nil : words[3], member: words[4].isEmpty ? nil : NodeId(hex: words[4]))
         topics[words[0]] = try await nodes[words[1]].join(Ticket(words[2]), access: access)
     case "join_name": topics[words[0]] = try await nodes[words[1]].join(words[2], secret: words[3])
+    case "join_with":
+        let schedule = SecretSchedule()
+        let begins = try schedule.change(from: Date(timeIntervalSince1970: Double(words[5])! / 1000), secret: Data(words[6].utf8))
+        let config = TopicConfig(delivery: DeliveryConfig(maxPayload: UInt32(words[3])))
+        let timeout = words[4].isEmpty ? nil : time(4)
+        topics[words[0]] = try await nodes[words[1]].join(Ticket(words[2]), timeout: timeout, config: config, rotation: schedule)
+        return "\(unixMilliseconds(begins))"
+    case "join_id": topics[words[0]] = try await nodes[words[1]].join(topicId: TopicId(hex: words[2]), secret: Data(words[3].utf8))
+    case "create_topic": topics[words[0]] = try await nodes[words[1]].join(Ticket.managed(owner: nodes[words[1]].id))
+    case "derive": return try await Ticket(name: words[0], secret: words[1]).text
+    case "dial": try await topic.joinPeers([nodes[words[1]].address()])
+    case "is_closed": return "\(nodes[words[0]].isClosed)"
+    case "testnet", "serve": return "impossible"
+    case "observe": while let event = try await queues[words[0]].next() { tellState(id, event) }
+    case "drain": while let event = queues[words[0]].tryNext() { tellState(id, event) }
+    case "unsubscribe": queues[words[0]].close()
+    case "first":
+        for try await value in try topic.watch(text(words[1])) {
+            tell(id, value)
+            break
+        }
     case "any_with":
         let response = try await topic.requestAny(bytes(words[1]), within: time(2), nick: words[3], wait: words[4].isEmpty ? nil : time(4))
         return "\(response.member.hex),\(hex(response.content))"
@@ -163,7 +198,7 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         var list = try topic.access()
         if let version = UInt64(words[1]) { list = try await topic.access(after: version) }
         let entries: [String] = list.members.map { "\($0.id.hex)=\(roles.firstIndex(of: $0.role)!)" }
-        return (["\(list.version)", list.owner.hex] + entries + list.removed.map(\.hex)).joined(separator: ",")
+        return (["\(list.version)", list.owner.hex, "\(list.hasConflict)"] + entries + list.removed.map(\.hex)).joined(separator: ",")
     case "inspect":
         let ticket = try Ticket(words[0])
         return "\(ticket.name ?? ""),\(ticket.owner?.hex ?? ""),\(ticket.isInvitation)"
@@ -206,8 +241,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "stored": queues[words[0]] = try topics[words[1]].stored(after: UInt64(words[2])!)
     case "read":
         var left = Int(words[1])!
-        while left > 0, let event = try await queues[words[0]].next() {
-            tell(id, event)
+        var events = queues[words[0]].withSessions
+        while left > 0, let (event, session) = try await events.next() {
+            tell(id, event, session: session)
             if case .received = event { left -= 1 }
         }
         try Task.checkCancellation()
@@ -248,9 +284,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
                 } catch is CancellationError {
                     say("\(id) canceled")
                 } catch let error as any DttFailure {
-                    say("\(id) error \(error.code) \(error.isWritten) \(error.message)")
+                    say("\(id) error \(error.code) \(error.isWritten) \(error.isLogLocked) \(error.message)")
                 } catch {
-                    say("\(id) error 0 false \(error)")
+                    say("\(id) error 0 false false \(error)")
                 }
             }
         }

@@ -125,8 +125,33 @@ static void tell_member(const command_t *command, const char *change, const dtt_
     begin_line();
     printf("%s item %s ", command->id, change);
     write_hex(stdout, dtt_member_id(member), DTT_ID_LEN);
-    printf(" %s %.*s", nick ? nick : "", (int)length, length ? (const char *)status : "");
+    printf(" %s %.*s %" PRIu64, nick ? nick : "", (int)length, length ? (const char *)status : "", dtt_member_since_ms(member));
     end_line();
+}
+
+static void tell_state(const command_t *command, const dtt_event_t *event) {
+    const dtt_event_kind_t kind = dtt_event_kind(event);
+    if (kind == DTT_EVENT_NEIGHBOR_UP || kind == DTT_EVENT_NEIGHBOR_DOWN) {
+        begin_line();
+        printf("%s item %s ", command->id, kind == DTT_EVENT_NEIGHBOR_UP ? "up" : "down");
+        write_hex(stdout, dtt_event_peer(event), DTT_ID_LEN);
+        end_line();
+    }
+    if (kind == DTT_EVENT_STATE_CHANGED) say("%s item state %s", command->id, flag(dtt_event_state(event) == DTT_STATE_JOINED));
+    if (kind == DTT_EVENT_HISTORY_END) say("%s item history_end", command->id);
+    if (kind == DTT_EVENT_KEY_IN_USE) say("%s item key_in_use", command->id);
+}
+
+// Reads until the queue ends. Without `waits`, it also stops when the queue is empty.
+static dtt_status_t observe(command_t *command, dtt_events_t *queue, bool waits) {
+    for (;;) {
+        dtt_event_t *event = NULL;
+        const dtt_status_t status =
+            waits ? dtt_events_recv(queue, DTT_FOREVER, &event, &command->error) : dtt_events_try_recv(queue, &event, &command->error);
+        if (status != DTT_OK) return status == (waits ? DTT_CLOSED : DTT_EMPTY) ? DTT_OK : status;
+        tell_state(command, event);
+        dtt_event_free(event);
+    }
 }
 
 static void tell_event(const command_t *command, const dtt_event_t *event) {
@@ -146,7 +171,13 @@ static void tell_event(const command_t *command, const dtt_event_t *event) {
         end_line();
         break;
     case DTT_EVENT_LAGGED: say("%s item lagged %" PRIu64, command->id, dtt_event_missed(event)); break;
-    case DTT_EVENT_MISSED: say("%s item missed %" PRIu64, command->id, dtt_event_missed(event)); break;
+    case DTT_EVENT_MISSED:
+        begin_line();
+        printf("%s item missed %" PRIu64 " ", command->id, dtt_event_missed(event));
+        write_hex(stdout, dtt_event_author(event), DTT_ID_LEN);
+        printf(" %" PRIu64 " %" PRIu64, dtt_event_number(event), dtt_event_session(event));
+        end_line();
+        break;
     case DTT_EVENT_MEMBER_JOINED: tell_member(command, "joined", dtt_event_member(event)); break;
     case DTT_EVENT_MEMBER_CHANGED: tell_member(command, "changed", dtt_event_member(event)); break;
     case DTT_EVENT_MEMBER_LEFT: tell_member(command, "left", dtt_event_member(event)); break;
@@ -271,6 +302,7 @@ static dtt_status_t request(command_t *command, dtt_topic_t *topic, const uint8_
 static dtt_status_t start_node(command_t *command, dtt_config_t *config, bool has_key) {
     uint8_t key[DTT_KEY_LEN], id[DTT_ID_LEN];
     dtt_node_t *node = NULL;
+    if (has_key) TRY(dtt_config_use_testnet, config, dtt_testnet_bootstrap(testnet));
     TRY(dtt_config_set_all, config, command->words[1]);
     if (has_key) {
         if (*command->words[2]) memcpy(key, decode(command->words[2]).data, sizeof key);
@@ -284,10 +316,32 @@ static dtt_status_t start_node(command_t *command, dtt_config_t *config, bool ha
     return DTT_OK;
 }
 
+// The options of `join_with`. They keep what they need of the config and the schedule.
+static dtt_status_t set_join_options(command_t *command, dtt_join_options_t *options) {
+    char **words = command->words;
+    dtt_config_t *config = NULL;
+    TRY(dtt_config_new, &config);
+    TRY(dtt_config_set, config, "delivery.max_payload", words[3]);
+    TRY(dtt_join_options_set_config, options, config);
+    dtt_config_free(config);
+    if (*words[4]) TRY(dtt_join_options_set_timeout_ms, options, number(words[4]));
+    dtt_schedule_t *schedule = NULL;
+    uint64_t begins = 0;
+    TRY(dtt_schedule_new, &schedule);
+    TRY(dtt_schedule_change, schedule, number(words[5]), (const uint8_t *)words[6], strlen(words[6]), &begins);
+    TRY(dtt_join_options_set_schedule, options, schedule);
+    dtt_schedule_free(schedule);
+    fprintf(command->value, "%" PRIu64, begins);
+    return DTT_OK;
+}
+
 static dtt_status_t join(command_t *command, dtt_join_options_t *options) {
     char **words = command->words;
     dtt_topic_t *topic = NULL;
-    if (strcmp(command->verb, "join_access") == 0) {
+    if (strcmp(command->verb, "join_with") == 0) {
+        const dtt_status_t status = set_join_options(command, options);
+        if (status != DTT_OK) return status;
+    } else if (strcmp(command->verb, "join_access") == 0) {
         if (*words[3]) TRY(dtt_join_options_set_access_dir, options, words[3]);
         if (*words[4]) TRY(dtt_join_options_set_access_source, options, decode(words[4]).data, DTT_ID_LEN);
     } else {
@@ -311,6 +365,7 @@ static dtt_status_t list_access(command_t *command, dtt_topic_t *topic) {
     if (count > MOST) fail("too many keys in", command->words[0]);
     fprintf(command->value, "%" PRIu64 ",", version);
     write_hex(command->value, ids[0], DTT_ID_LEN);
+    fprintf(command->value, ",%s", flag(has_conflict));
     for (size_t at = 0; at < count; at++) {
         fputc(',', command->value);
         write_hex(command->value, ids[at], DTT_ID_LEN);
@@ -363,6 +418,12 @@ static dtt_status_t execute_on_values(command_t *command, dtt_topic_t *topic) {
     } else {
         dtt_watch_t *watch = NULL;
         TRY(dtt_topic_watch, topic, key, &watch);
+        if (is(command, "first")) {
+            TRY(dtt_watch_next, watch, 0, &value);
+            tell_value(command, value);
+            dtt_value_free(value);
+            TRY(dtt_watch_close, watch);
+        }
         // The short limit shows that a timeout loses no value.
         for (dtt_status_t status; (status = dtt_watch_next(watch, 10, &value, NULL)) == DTT_OK || status == DTT_TIMEOUT;) {
             if (status == DTT_TIMEOUT) continue;
@@ -454,6 +515,42 @@ static dtt_status_t describe_topic(command_t *command, dtt_topic_t *topic) {
         fputc(',', command->value);
         write_hex(command->value, neighbors[at], DTT_ID_LEN);
     }
+    return DTT_OK;
+}
+
+static dtt_status_t create_topic(command_t *command, dtt_node_t *node) {
+    uint8_t id[DTT_ID_LEN];
+    char *ticket = NULL;
+    dtt_topic_t *topic = NULL;
+    TRY(dtt_node_id, node, id);
+    TRY(dtt_ticket_managed, id, sizeof id, &ticket);
+    const dtt_status_t status = dtt_node_join_ticket(node, ticket, NULL, &topic, &command->error);
+    dtt_string_free(ticket);
+    if (status == DTT_OK) put(TOPIC, command->words[0], topic);
+    return status;
+}
+
+// Only dtt_topic_join_peer takes addresses, which dtt_topic_join_peers then knows.
+static dtt_status_t dial(command_t *command, dtt_topic_t *topic, dtt_node_t *peer) {
+    uint8_t id[DTT_ID_LEN];
+    char *addresses = NULL;
+    TRY(dtt_node_id, peer, id);
+    TRY(dtt_node_addresses, peer, &addresses);
+    TRY(dtt_topic_join_peer, topic, id, sizeof id, addresses);
+    dtt_string_free(addresses);
+    return dtt_topic_join_peers(topic, id, 1, &command->error);
+}
+
+static dtt_status_t serve(command_t *command, dtt_topic_t *topic) {
+    dtt_requests_t *requests = NULL;
+    dtt_request_t *asked = NULL;
+    size_t length = 0;
+    TRY(dtt_topic_requests, topic, &requests);
+    TRY(dtt_requests_next, requests, DTT_FOREVER, &asked);
+    const uint8_t *data = dtt_request_data(asked, &length);
+    TRY(dtt_request_answer, asked, data, length);
+    dtt_request_free(asked);
+    dtt_requests_free(requests);
     return DTT_OK;
 }
 
@@ -552,7 +649,12 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
         return describe_topic(command, topic);
     } else if (is(command, "stolen")) {
         TRY(dtt_topic_remove_stolen, topic, decode(words[1]).data, DTT_ID_LEN);
-    } else if (is(command, "set") || is(command, "delete") || is(command, "get") || is(command, "values") || is(command, "follow")) {
+    } else if (is(command, "dial")) {
+        return dial(command, topic, get(NODE, words[1]));
+    } else if (is(command, "serve")) {
+        return serve(command, topic);
+    } else if (is(command, "set") || is(command, "delete") || is(command, "get") || is(command, "values") || is(command, "follow") ||
+               is(command, "first")) {
         return execute_on_values(command, topic);
     } else if (is(command, "backup")) {
         TRY(dtt_topic_backup, topic, words[1]);
@@ -586,7 +688,8 @@ static dtt_status_t execute(command_t *command, char **text) {
         TRY(dtt_ticket_managed, decode(words[0]).data, DTT_ID_LEN, text);
     } else if (is(command, "node") || is(command, "keyed")) {
         dtt_config_t *config = NULL;
-        TRY(dtt_testnet_config, testnet, &config);
+        if (is(command, "keyed")) TRY(dtt_config_new, &config);
+        else TRY(dtt_testnet_config, testnet, &config);
         status = start_node(command, config, is(command, "keyed"));
         dtt_config_free(config);
     } else if (is(command, "stop")) {
@@ -608,7 +711,23 @@ static dtt_status_t execute(command_t *command, char **text) {
         dtt_topic_t *topic = NULL;
         TRY(dtt_node_join, get(NODE, words[1]), name, strlen(words[2]), secret, strlen(words[3]), NULL, &topic);
         put(TOPIC, words[0], topic);
-    } else if (is(command, "join") || is(command, "join_access")) {
+    } else if (is(command, "join_id")) {
+        dtt_topic_t *topic = NULL;
+        TRY(dtt_node_join_id, get(NODE, words[1]), decode(words[2]).data, DTT_ID_LEN, (const uint8_t *)words[3], strlen(words[3]), NULL, &topic);
+        put(TOPIC, words[0], topic);
+    } else if (is(command, "create_topic")) {
+        status = create_topic(command, get(NODE, words[1]));
+    } else if (is(command, "derive")) {
+        TRY(dtt_ticket_from_secret, (const uint8_t *)words[0], strlen(words[0]), (const uint8_t *)words[1], strlen(words[1]), text);
+    } else if (is(command, "is_closed")) {
+        fputs(flag(dtt_node_is_closed(get(NODE, words[0]))), command->value);
+    } else if (is(command, "testnet")) {
+        fputs("impossible", command->value);
+    } else if (is(command, "observe") || is(command, "drain")) {
+        status = observe(command, get(QUEUE, words[0]), is(command, "observe"));
+    } else if (is(command, "unsubscribe")) {
+        TRY(dtt_events_close, get(QUEUE, words[0]));
+    } else if (is(command, "join") || is(command, "join_access") || is(command, "join_with")) {
         dtt_join_options_t *options = NULL;
         TRY(dtt_join_options_new, &options);
         status = join(command, options);
@@ -637,9 +756,15 @@ static void *run(void *given) {
     command->value = open_memstream(&value, &length);
     const dtt_status_t status = execute(command, &text);
     fclose(command->value);
-    if (status == DTT_OK) say("%s ok %s", command->id, text ? text : value);
-    else if (status == CANCELED) say("%s canceled", command->id);
-    else say("%s error %d %s %s", command->id, (int)status, flag(dtt_error_is_written(command->error)), dtt_error_message(command->error));
+    if (status == DTT_OK) {
+        say("%s ok %s", command->id, text ? text : value);
+    } else if (status == CANCELED) {
+        say("%s canceled", command->id);
+    } else {
+        const dtt_error_t *error = command->error;
+        say("%s error %d %s %s %s", command->id, (int)status, flag(dtt_error_is_written(error)), flag(dtt_error_is_log_locked(error)),
+            dtt_error_message(error));
+    }
     free(value);
     dtt_string_free(text);
     forget_error(command);

@@ -94,11 +94,19 @@ void tell(const std::string &id, const dtt::event &event) {
             flag(event.is_direct()), flag(event.is_neighbors_only()));
     }
     if (event.kind() == DTT_EVENT_LAGGED) say(id, "item lagged", event.missed());
-    if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", event.missed());
+    if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", event.missed(), hex(*event.author()), event.number(), event.session());
+}
+
+void tell_state(const std::string &id, const dtt::event &event) {
+    if (event.kind() == DTT_EVENT_NEIGHBOR_UP) say(id, "item up", hex(event.peer()));
+    if (event.kind() == DTT_EVENT_NEIGHBOR_DOWN) say(id, "item down", hex(event.peer()));
+    if (event.kind() == DTT_EVENT_STATE_CHANGED) say(id, "item state", flag(event.state() == DTT_STATE_JOINED));
+    if (event.kind() == DTT_EVENT_HISTORY_END) say(id, "item history_end");
+    if (event.kind() == DTT_EVENT_KEY_IN_USE) say(id, "item key_in_use");
 }
 
 void tell(const std::string &id, const char *kind, const dtt::member &member) {
-    say(id, "item", kind, hex(member.id), member.nick, dtt::bytes_view(member.status).text());
+    say(id, "item", kind, hex(member.id), member.nick, dtt::bytes_view(member.status).text(), member.since ? unix_ms(*member.since) : 0);
 }
 
 void tell(const std::string &id, const dtt::value &value) {
@@ -161,7 +169,7 @@ public:
         } catch (const canceled &) {
             say(id, "canceled");
         } catch (const dtt::error &error) {
-            say(id, "error", static_cast<int>(error.status()), flag(error.is_written()), error.what());
+            say(id, "error", static_cast<int>(error.status()), flag(error.is_written()), flag(error.is_log_locked()), error.what());
         }
     }
 
@@ -191,7 +199,7 @@ private:
         const auto role = [&] { return static_cast<dtt::access_role>(std::stoi(words[1])); };
         if (verb == "keyed") {
             const dtt::secret_key secret = words[2].empty() ? dtt::generate_secret_key() : key(2);
-            return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]).secret_key(secret))).id());
+            return hex(nodes_.put(name, dtt::node(dtt::config().use_testnet(testnet_.bootstrap()).set_all(words[1]).secret_key(secret))).id());
         }
         if (verb == "inspect") {
             const dtt::ticket ticket(name);
@@ -206,6 +214,18 @@ private:
             const dtt::member_response response = topics_[name].request_any(bytes(words[1]), time(2), options);
             return hex(response.member) + "," + hex(response.content);
         }
+        if (verb == "join_with") {
+            const dtt::schedule schedule;
+            const auto begins = schedule.change(std::chrono::system_clock::time_point(time(5)), words[6]);
+            dtt::join_options options;
+            options.config(dtt::config().delivery_max_payload(std::stoul(words[3]))).rotate(schedule);
+            if (!words[4].empty()) options.timeout(time(4));
+            topics_.put(name, nodes_[words[1]].join(dtt::ticket(words[2]), options));
+            return std::to_string(unix_ms(begins));
+        }
+        if (verb == "derive") return dtt::ticket::from_secret(name, words[1]).text();
+        if (verb == "is_closed") return flag(nodes_[name].is_closed());
+        if (verb == "testnet") return "impossible";
         if (verb == "cursor") return std::to_string(topics_[name].cursor_before(std::stoull(words[1])));
         if (verb == "about") return about(topics_[name]);
         if (verb == "mode") return change_mode(nodes_[name], words[1]);
@@ -215,7 +235,7 @@ private:
         if (verb == "access") {
             const auto [version, members, removed_keys, has_conflict] =
                 words[1].empty() ? topics_[name].access() : topics_[name].access_after(std::stoull(words[1]));
-            std::string text = std::to_string(version) + "," + hex(members[0].first);
+            std::string text = std::to_string(version) + "," + hex(members[0].first) + "," + flag(has_conflict);
             for (const auto &entry : members) text += "," + hex(entry.first) + "=" + std::to_string(static_cast<int>(entry.second));
             for (const auto &removed : removed_keys) text += "," + hex(removed);
             return text;
@@ -261,6 +281,30 @@ private:
             topics_.put(name, nodes_[words[1]].join(dtt::ticket(words[2]), options));
         } else if (verb == "join_name") {
             topics_.put(name, nodes_[words[1]].join(words[2], words[3]));
+        } else if (verb == "join_id") {
+            topics_.put(name, nodes_[words[1]].join_id(key(2), words[3]));
+        } else if (verb == "create_topic") {
+            const dtt::node &node = nodes_[words[1]];
+            topics_.put(name, node.join(dtt::ticket::managed(node.id())));
+        } else if (verb == "dial") {
+            // Only join_peer takes addresses, which join_peers then knows.
+            const dtt::node &peer = nodes_[words[1]];
+            topics_[name].join_peer(peer.id(), peer.addresses());
+            topics_[name].join_peers({peer.id()});
+        } else if (verb == "observe") {
+            while (const auto event = queues_[name].next()) tell_state(id, *event);
+        } else if (verb == "drain") {
+            while (const auto event = queues_[name].try_recv()) tell_state(id, *event);
+        } else if (verb == "unsubscribe") {
+            queues_[name].close();
+        } else if (verb == "first") {
+            dtt::value_watch watch = topics_[name].watch(bytes(words[1]));
+            if (const auto value = watch.recv(0ms)) tell(id, *value);
+            watch.close();
+            while (watch.next()) continue;
+        } else if (verb == "serve") {
+            dtt::request_queue requests = topics_[name].requests();
+            if (const auto asked = requests.next()) asked->answer(asked->data());
         } else if (verb == "to_neighbors") {
             topics_[name].broadcast_neighbors(bytes(words[1]));
         } else if (verb == "holders") {

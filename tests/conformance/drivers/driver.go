@@ -83,12 +83,27 @@ func tell(id string, event dtt.Event) {
 	case dtt.Lagged:
 		out.Println(id, "item lagged", event.Missed)
 	case dtt.Missed:
-		out.Println(id, "item missed", event.Count)
+		out.Println(id, "item missed", event.Count, event.Author, event.First, event.Session)
+	}
+}
+
+func tellState(id string, event dtt.Event) {
+	switch event := event.(type) {
+	case dtt.NeighborUp:
+		out.Println(id, "item up", event.Peer)
+	case dtt.NeighborDown:
+		out.Println(id, "item down", event.Peer)
+	case dtt.StateChanged:
+		out.Println(id, "item state", event.State == dtt.StateJoined)
+	case dtt.HistoryEnd:
+		out.Println(id, "item history_end")
+	case dtt.KeyInUse:
+		out.Println(id, "item key_in_use")
 	}
 }
 
 func tellMember(id, kind string, member dtt.Member) {
-	out.Println(id, "item", kind, member.ID, member.Nick, string(member.Status))
+	out.Println(id, "item", kind, member.ID, member.Nick, string(member.Status), member.Since.UnixMilli())
 }
 
 func tellValue(id string, value dtt.Value) {
@@ -133,15 +148,36 @@ func onValues(ctx context.Context, id, verb string, topic *dtt.Topic, key string
 		for _, value := range values {
 			tellValue(id, value)
 		}
-	case "follow":
+	case "follow", "first":
 		for value, err := range topic.Watch(ctx, key) {
 			if err != nil {
 				return err
 			}
 			tellValue(id, value)
+			if verb == "first" {
+				break
+			}
 		}
 	}
 	return err
+}
+
+func joinWith(ctx context.Context, node *dtt.Node, name, ticket string, words []string) (string, error) {
+	schedule := must(dtt.NewSchedule())
+	begins := must(schedule.Change(time.UnixMilli(int64(number(words[2]))), words[3]))
+	topic, err := node.JoinTicket(ctx, ticket, dtt.WithDeliveryMaxPayload(int64(number(words[0]))), dtt.WithSchedule(schedule))
+	if err != nil {
+		return "", err
+	}
+	if words[1] != "" {
+		ctx, cancel := context.WithTimeout(ctx, milliseconds(words[1]))
+		defer cancel()
+		if err := topic.Joined(ctx); err != nil {
+			return "", errors.Join(err, topic.Close())
+		}
+	}
+	named.Store(name, topic)
+	return fmt.Sprint(begins.UnixMilli()), nil
 }
 
 // A queue is a loop over events. That of a subscription goes on where the last one stopped.
@@ -212,6 +248,33 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		topic, err := get[*dtt.Node](words[1]).Join(ctx, words[2], words[3])
 		named.Store(words[0], topic)
 		return "", err
+	case "join_with":
+		return joinWith(ctx, get[*dtt.Node](words[1]), words[0], words[2], words[3:])
+	case "join_id":
+		topic, err := get[*dtt.Node](words[1]).JoinID(ctx, dtt.TopicID(bytes(words[2])), words[3])
+		named.Store(words[0], topic)
+		return "", err
+	case "create_topic":
+		node := get[*dtt.Node](words[1])
+		topic, err := node.JoinTicket(ctx, must(dtt.NewManagedTicket(node.ID())))
+		named.Store(words[0], topic)
+		return "", err
+	case "derive":
+		return dtt.TicketFromSecret(words[0], words[1])
+	case "is_closed":
+		_, err := get[*dtt.Node](words[0]).Addresses()
+		return strconv.FormatBool(errors.Is(err, dtt.ErrClosed)), nil
+	case "testnet", "drain", "serve":
+		return "impossible", nil
+	case "observe":
+		for event, err := range get[queue](words[0])(ctx) {
+			if err != nil {
+				return "", err
+			}
+			tellState(id, event)
+		}
+	case "unsubscribe":
+		return "", get[*dtt.Subscription]("subscription " + words[0]).Close()
 	case "mode":
 		node := get[*dtt.Node](words[0])
 		changes := map[string]func() error{"network": node.NetworkChanged, "pause": node.Pause, "suspend": node.Suspend, "resume": node.Resume}
@@ -233,6 +296,7 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 			subscription, err = topic.SubscribeAfter(number(words[2]))
 		}
 		named.Store(words[0], queue(subscription.Events))
+		named.Store("subscription "+words[0], subscription)
 		return "", err
 	case "stored":
 		named.Store(words[0], queue(func(ctx context.Context) iter.Seq2[dtt.Event, error] {
@@ -310,6 +374,13 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		defer cancel()
 		response, err := topic.RequestAnyWith(ctx, bytes(words[0]), options...)
 		return response.Member.String() + "," + hex.EncodeToString(response.Content), err
+	case "dial":
+		// Only JoinPeer takes addresses, which JoinPeers then knows.
+		peer := get[*dtt.Node](words[0])
+		if err := topic.JoinPeer(ctx, peer.ID(), must(peer.Addresses())); err != nil {
+			return "", err
+		}
+		return "", topic.JoinPeers(ctx, peer.ID())
 	case "to_neighbors":
 		return "", topic.BroadcastNeighbors(ctx, bytes(words[0]))
 	case "holders":
@@ -335,7 +406,7 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return fmt.Sprintf("%s,%d,%d%s", what, must(topic.Stats()).Sent, must(topic.DHTHealth(ctx)).Lookups, listed(must(topic.Neighbors()))), nil
 	case "stolen":
 		return "", topic.RemoveStolen(ctx, must(dtt.ParseNodeID(words[0])))
-	case "set", "delete", "get", "values", "follow":
+	case "set", "delete", "get", "values", "follow", "first":
 		return "", onValues(ctx, id, verb, topic, string(bytes(words[0])), words[1:])
 	case "backup":
 		return "", topic.Backup(ctx, words[0])
@@ -346,7 +417,7 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		if words[0] != "" {
 			list, err = topic.AccessAfter(ctx, number(words[0]))
 		}
-		text := fmt.Sprintf("%d,%s", list.Version, list.Owner)
+		text := fmt.Sprintf("%d,%s,%t", list.Version, list.Owner, list.HasConflict)
 		for key, role := range list.Members {
 			text += fmt.Sprintf(",%s=%d", key, role)
 		}
@@ -459,9 +530,9 @@ func main() {
 			case errors.Is(err, context.Canceled):
 				out.Println(id, "canceled")
 			case errors.Is(err, context.DeadlineExceeded):
-				out.Println(id, "error", int(dtt.ErrTimeout), failure.IsWritten, err)
+				out.Println(id, "error", int(dtt.ErrTimeout), failure.IsWritten, failure.IsLogLocked, err)
 			default:
-				out.Println(id, "error", int(failure.Status), failure.IsWritten, err)
+				out.Println(id, "error", int(failure.Status), failure.IsWritten, failure.IsLogLocked, err)
 			}
 		}()
 	}

@@ -7,6 +7,7 @@ import functools
 import itertools
 import logging
 import sys
+from datetime import datetime, timezone
 
 import dtt
 from dtt._errors import BY_KIND
@@ -54,11 +55,26 @@ def tell(id: str, event: dtt.Event) -> None:
         case dtt.Lagged():
             say(id, "item lagged", event.missed)
         case dtt.Missed():
-            say(id, "item missed", event.count)
+            say(id, "item missed", event.count, event.author, event.first, event.session)
 
 
 def tell_member(id: str, kind: str, member: dtt.Member) -> None:
-    say(id, "item", kind, member.id, member.nick, member.status.decode())
+    since = round(1000 * member.since.timestamp()) if member.since else 0
+    say(id, "item", kind, member.id, member.nick, member.status.decode(), since)
+
+
+def tell_state(id: str, event: dtt.Event) -> None:
+    match event:
+        case dtt.NeighborUp():
+            say(id, "item up", event.peer)
+        case dtt.NeighborDown():
+            say(id, "item down", event.peer)
+        case dtt.StateChanged():
+            say(id, "item state", event.state == "joined")
+        case dtt.HistoryEnd():
+            say(id, "item history_end")
+        case dtt.KeyInUse():
+            say(id, "item key_in_use")
 
 
 def text_of(word: str) -> str:
@@ -81,7 +97,8 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             nodes[name] = await dtt.Node(testnet.node_config().with_options(options)).start()
             return nodes[name].id
         case ["keyed", name, options, key]:
-            config = testnet.node_config(secret_key=bytes.fromhex(key) or dtt.SecretKey.generate())
+            secret_key = bytes.fromhex(key) or dtt.SecretKey.generate()
+            config = dtt.Testnet.node_config_for(testnet.bootstrap, secret_key=secret_key)
             nodes[name] = await dtt.Node(config.with_options(options)).start()
             return nodes[name].id
         case ["managed", owner]:
@@ -115,6 +132,46 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             )
         case ["join_name", topic, node, name, secret]:
             topics[topic] = await nodes[node].join(name, secret=secret)
+        case ["derive", name, secret]:
+            return dtt.Ticket.from_secret(name, secret)
+        case ["create_topic", topic, node]:
+            topics[topic] = await nodes[node].create_topic()
+        case ["join_with", topic, node, ticket, max_payload, timeout, start, secret]:
+            schedule = dtt.SecretSchedule()
+            begins = schedule.change(datetime.fromtimestamp(int(start) / 1000, timezone.utc), secret)
+            topics[topic] = await nodes[node].join(
+                dtt.Ticket(ticket),
+                options=f"delivery.max_payload={max_payload}",
+                timeout=int(timeout) / 1000 if timeout else None,
+                rotation=schedule,
+            )
+            return round(1000 * begins.timestamp())
+        case ["join_id", topic, node, topic_id, secret]:
+            topics[topic] = await nodes[node].join(dtt.TopicId.from_bytes(topic_id), secret=secret)
+        case ["dial", topic, node]:
+            await topics[topic].join_peers([nodes[node].address])
+        case ["is_closed", node]:
+            return nodes[node].closed
+        case ["testnet", port]:
+            async with dtt.Testnet(2, port=int(port)):
+                pass
+        case ["observe", queue]:
+            async for event in queues[queue]:
+                tell_state(id, event)
+        case ["drain", queue]:
+            while (waiting := queues[queue].get_nowait()) is not None:
+                tell_state(id, waiting)
+        case ["unsubscribe", queue]:
+            queues[queue].close()
+        case ["first", topic, filter]:
+            watch = topics[topic].watch(text_of(filter))
+            if (held := watch.get_nowait()) is not None:
+                tell_value(id, held)
+            watch.close()
+            async for _ in watch:
+                pass
+        case ["serve", _]:
+            return "impossible"
         case ["any_with", topic, content, timeout, nick, wait]:
             response = await topics[topic].request_any(
                 bytes.fromhex(content), int(timeout) / 1000, nick=nick, wait=int(wait) / 1000 if wait else None
@@ -123,8 +180,7 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["to_neighbors", topic, content]:
             await topics[topic].broadcast_neighbors(bytes.fromhex(content))
         case ["holders", topic, content]:
-            sent = await topics[topic].broadcast(bytes.fromhex(content))
-            assert sent is not None
+            sent = await topics[topic].post(bytes.fromhex(content))
             await topics[topic].confirm(sent, 0, 1200)
             for member in await topics[topic].holders(sent):
                 tell_member(id, "joined", member)
@@ -161,7 +217,10 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             if (held := topics[topic].get(text_of(key))) is not None:
                 tell_value(id, held)
         case ["values", topic, filter, timeout]:
-            table = await topics[topic].values(text_of(filter), timeout=int(timeout or 0) / 1000, wait=bool(timeout))
+            if timeout:
+                table = await topics[topic].values(text_of(filter), timeout=int(timeout) / 1000)
+            else:
+                table = await topics[topic].local_values(text_of(filter))
             for key in table:
                 tell_value(id, table[key])
         case ["follow", topic, filter]:
@@ -174,7 +233,7 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["access", topic, after]:
             found = await topics[topic].access_after(int(after)) if after else topics[topic].access()
             roles = [f"{key}={ROLES.index(role)}" for key, role in found.members.items()]
-            return ",".join(map(str, [found.version, found.owner, *roles, *found.removed]))
+            return listed(found.version, found.owner, found.has_conflict, *roles, *found.removed)
         case ["path", node, peer]:
             path = nodes[node].path(dtt.NodeId(peer))
             return "none" if path is None else f"{str(path.relayed).lower()},{path.round_trip * 1000}"
@@ -190,13 +249,15 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["ticket", topic]:
             return topics[topic].ticket(addresses=True)
         case ["join", topic, node, ticket, nick, status, kind]:
-            topics[topic] = await nodes[node].join(
-                dtt.Ticket(ticket),
+            parsed = dtt.Ticket(ticket)
+            given = dtt.JoinOptions(
                 nick=nick or None,
-                status=status.encode() or None,
+                status=status or None,
                 on_request=handler if kind else None,
                 cancel_abandoned=kind == "cancelable",
             )
+            own = nodes[node]
+            topics[topic] = await (own.accept(parsed, **given) if parsed.is_invitation else own.join(parsed, **given))
         case ["joined", topic]:
             await topics[topic].joined()
         case ["describe", topic, nick, status]:
@@ -214,8 +275,7 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["broadcast", topic, *contents]:
             await asyncio.gather(*(topics[topic].broadcast(bytes.fromhex(content)) for content in contents))
         case ["confirm", topic, content, stores, timeout]:
-            sent = await topics[topic].broadcast(bytes.fromhex(content))
-            assert sent is not None
+            sent = await topics[topic].post(bytes.fromhex(content))
             if stores:
                 await topics[topic].confirm(sent, int(stores), int(timeout) / 1000)
             else:
@@ -257,7 +317,8 @@ def ended(id: str, task: asyncio.Task[object]) -> None:
         codes = [
             code for kind in type(error).__mro__ for code, known in BY_KIND.items() if known is kind and code < 1000
         ]
-        say(id, "error", codes[0] if codes else 0, isinstance(error, dtt.UnconfirmedError), error)
+        flags = (isinstance(error, dtt.UnconfirmedError), isinstance(error, dtt.LogLockedError))
+        say(id, "error", codes[0] if codes else 0, *flags, error)
     else:
         say(id, "ok", task.result())
 

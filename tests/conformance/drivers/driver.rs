@@ -7,14 +7,15 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use anyhow::{Result, bail};
 use data_encoding::HEXLOWER;
 use dtt_core::{
     DeliveryScope, Error, Event, Events, JoinOptions, KeptHistory, Member, Node, Protocol, Removal, Request,
-    RequestAnyOptions, Role, SetOptions, Testnet, Ticket, Topic, Value,
+    RequestAnyOptions, Role, RotationHandle, SecretSchedule, SetOptions, Testnet, Ticket, Topic, TopicId, TopicState,
+    Value, options::Options,
 };
 use tokio::sync::oneshot;
 
@@ -44,9 +45,8 @@ impl<T> Named<T> {
     }
 }
 
-#[derive(Default)]
 struct Driver {
-    bootstrap: Vec<String>,
+    testnet: Testnet,
     nodes: Named<Node>,
     topics: Named<Topic>,
     queues: Named<Arc<tokio::sync::Mutex<Events>>>,
@@ -66,7 +66,23 @@ fn bytes(hex: &str) -> Result<Vec<u8>> {
 }
 
 fn tell_member(id: &str, kind: &str, member: &Member) {
-    println!("{id} item {kind} {} {} {}", member.id, member.nick, String::from_utf8_lossy(&member.status));
+    let since = member.since.map_or(0, unix_ms);
+    println!("{id} item {kind} {} {} {} {since}", member.id, member.nick, String::from_utf8_lossy(&member.status));
+}
+
+fn tell_state(id: &str, event: &Event) {
+    match event {
+        Event::NeighborUp(peer) => println!("{id} item up {peer}"),
+        Event::NeighborDown(peer) => println!("{id} item down {peer}"),
+        Event::StateChanged(state) => println!("{id} item state {}", *state == TopicState::Joined),
+        Event::HistoryEnd => println!("{id} item history_end"),
+        Event::KeyInUse => println!("{id} item key_in_use"),
+        _ => {}
+    }
+}
+
+fn unix_ms(time: SystemTime) -> u128 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()
 }
 
 fn text(hex: &str) -> Result<String> {
@@ -75,7 +91,7 @@ fn text(hex: &str) -> Result<String> {
 
 fn tell_value(id: &str, value: &Value) {
     let content = value.content.as_ref().map_or("deleted".to_owned(), |content| HEXLOWER.encode(content));
-    let sent_at = value.sent_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    let sent_at = unix_ms(value.sent_at);
     println!(
         "{id} item {} {content} {} {sent_at} {}",
         HEXLOWER.encode(value.key.as_bytes()),
@@ -98,7 +114,7 @@ async fn read(id: &str, events: &mut Events, mut left: u64) {
                 let origin = message.origin.expect("the topic is private");
                 let cursor = message.cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
                 let content = HEXLOWER.encode(&message.content);
-                let sent_at = origin.sent_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+                let sent_at = unix_ms(origin.sent_at);
                 let sent = format!("{} {sent_at} {}", origin.session, message.delivered_from);
                 let is_neighbors_only = message.scope == DeliveryScope::Neighbors;
                 let flags = [origin.signed, message.replayed, message.late, message.is_direct(), is_neighbors_only];
@@ -107,7 +123,8 @@ async fn read(id: &str, events: &mut Events, mut left: u64) {
                 left -= 1;
             }
             Event::Lagged(count) => println!("{id} item lagged {}", count.unwrap_or(0)),
-            Event::Missed { count, .. } => println!("{id} item missed {count}"),
+            Event::Missed { author, first, count } => println!("{id} item missed {count} {author} {first} 0"),
+            Event::Gap(gap) => println!("{id} item missed {} {} {} {}", gap.count, gap.author, gap.first, gap.session),
             _ => {}
         }
     }
@@ -119,7 +136,10 @@ impl Driver {
         let queue = |name: &str, events| self.queues.put(name, Arc::new(tokio::sync::Mutex::new(events)));
         match *words {
             ["node" | "keyed", name, text, ref key @ ..] => {
-                let mut options = Testnet::options_for(&self.bootstrap)?;
+                let mut options = match key {
+                    [] => Options::of_node(&self.testnet.node_config())?,
+                    _ => Testnet::options_for(self.testnet.bootstrap())?,
+                };
                 options.set_all(text)?;
                 let config = options.to_node_builder();
                 let config = match key {
@@ -205,6 +225,57 @@ impl Driver {
             ["join_name", new, node, name, secret] => {
                 self.topics.put(new, self.nodes.get(node).join(name, secret, JoinOptions::default()).await?)
             }
+            ["derive", name, secret] => return Ok(Ticket::from_secret(name, secret.as_bytes())?.to_text().to_string()),
+            ["create_topic", name, node] => {
+                self.topics.put(name, self.nodes.get(node).create_topic(JoinOptions::default()).await?)
+            }
+            ["join_with", name, node, ticket, max_payload, limit, from, secret] => {
+                let schedule = SecretSchedule::new();
+                let begins = schedule.change(UNIX_EPOCH + Duration::from_millis(from.parse()?), secret.as_bytes())?;
+                let mut changes = Options::new();
+                changes.set("delivery.max_payload", max_payload)?;
+                let mut options = JoinOptions::default().options(changes).rotation(RotationHandle::new(schedule));
+                if !limit.is_empty() {
+                    options = options.timeout(Duration::from_millis(limit.parse()?));
+                }
+                self.topics.put(name, self.nodes.get(node).join_ticket(&ticket.parse()?, options).await?);
+                return Ok(unix_ms(begins).to_string());
+            }
+            ["join_id", name, node, topic_id, secret] => {
+                let topic_id = TopicId::from_hash(bytes(topic_id)?.as_slice().try_into()?);
+                self.topics.put(name, self.nodes.get(node).join_id(topic_id, secret, JoinOptions::default()).await?)
+            }
+            ["dial", name, node] => topic(name).join_peers([self.nodes.get(node).addr()]).await?,
+            ["is_closed", node] => return Ok(self.nodes.get(node).is_closed().to_string()),
+            ["testnet", port] => drop(Testnet::with_port(2, port.parse()?)?),
+            ["observe", name] => {
+                let queue = self.queues.get(name);
+                let mut events = queue.lock().await;
+                while let Some(event) = events.next().await {
+                    tell_state(id, &event);
+                }
+            }
+            ["drain", name] => {
+                let queue = self.queues.get(name);
+                let mut events = queue.lock().await;
+                while let Some(event) = events.try_next() {
+                    tell_state(id, &event);
+                }
+            }
+            ["unsubscribe", name] => self.queues.get(name).lock().await.close(),
+            ["first", name, filter] => {
+                let watch = topic(name).watch(&text(filter)?)?;
+                if let Some(value) = watch.try_next() {
+                    tell_value(id, &value);
+                }
+                watch.close();
+                while watch.next().await.is_some() {}
+            }
+            ["serve", name] => {
+                if let Some(request) = topic(name).requests()?.next().await {
+                    request.answer(request.content.clone())?;
+                }
+            }
             ["any_with", name, content, limit, nick, wait] => {
                 let mut options = RequestAnyOptions::default().nick(nick);
                 if !wait.is_empty() {
@@ -283,9 +354,9 @@ impl Driver {
                 } else {
                     topic(name).access_after(after.parse()?).await?
                 };
-                let roles = list.members.iter().map(|(id, role)| format!(",{id}={}", *role as u8));
+                let roles = list.members.iter().filter_map(|(id, _)| Some(format!(",{id}={}", list.role(*id)? as u8)));
                 let keys: String = roles.chain(list.removed.iter().map(|id| format!(",{id}"))).collect();
-                return Ok(format!("{},{}{keys}", list.version, list.owner));
+                return Ok(format!("{},{},{}{keys}", list.version, list.owner, list.has_conflict));
             }
             ["inspect", ticket] => {
                 let ticket: Ticket = ticket.parse()?;
@@ -297,7 +368,14 @@ impl Driver {
             ["join", name, node, ticket, nick, status, handler] => {
                 let options = JoinOptions::default().nick(nick).status(status);
                 let options = if handler.is_empty() { options } else { options.on_request(self.handler(handler)) };
-                self.topics.put(name, self.nodes.get(node).join_ticket(&ticket.parse()?, options).await?);
+                let node = self.nodes.get(node);
+                let ticket: Ticket = ticket.parse()?;
+                let joined = if ticket.is_invitation() {
+                    node.accept(&ticket, options).await?
+                } else {
+                    node.join_ticket(&ticket, options).await?
+                };
+                self.topics.put(name, joined);
             }
             ["joined", name] => topic(name).joined().await?,
             ["describe", name, nick, status] => {
@@ -329,7 +407,7 @@ impl Driver {
                 let sent = topic(name).post(bytes(content)?).await?;
                 topic(name).confirm(sent, stores, limit).await?;
             }
-            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe_beside()),
+            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe_beside().with_gaps()),
             ["subscribe", new, name, cursor] => queue(new, topic(name).subscribe_after(cursor.parse()?)?),
             ["stored", new, name, cursor] => queue(new, topic(name).stored_after(cursor.parse()?)?),
             ["read", name, count] => read(id, &mut *self.queues.get(name).lock().await, count.parse()?).await,
@@ -381,8 +459,15 @@ impl Driver {
 }
 
 fn main() -> Result<()> {
-    let (runtime, testnet) = (tokio::runtime::Runtime::new()?, Testnet::with_nodes(2)?);
-    let driver = Arc::new(Driver { bootstrap: testnet.bootstrap().to_vec(), ..Driver::default() });
+    let runtime = tokio::runtime::Runtime::new()?;
+    let driver = Arc::new(Driver {
+        testnet: Testnet::with_nodes(2)?,
+        nodes: Named::default(),
+        topics: Named::default(),
+        queues: Named::default(),
+        verdicts: Named::default(),
+        calls: AtomicU64::default(),
+    });
     let commands = Named::<tokio::task::AbortHandle>::default();
     for line in std::io::stdin().lines() {
         let line = line?;
@@ -402,10 +487,12 @@ fn main() -> Result<()> {
                 Ok(Err(error)) => {
                     let failure: Option<&Error> = error.downcast_ref();
                     let code = failure.map_or(0, |it| it.kind().code());
-                    println!("{id} error {code} {} {error}", failure.is_some_and(Error::is_written))
+                    let is_written = failure.is_some_and(Error::is_written);
+                    let is_log_locked = failure.is_some_and(Error::is_log_locked);
+                    println!("{id} error {code} {is_written} {is_log_locked} {error}")
                 }
                 Err(error) if error.is_cancelled() => println!("{id} canceled"),
-                Err(error) => println!("{id} error 0 false {error}"),
+                Err(error) => println!("{id} error 0 false false {error}"),
             }
         });
     }

@@ -13,6 +13,7 @@ import {
   parseOptions,
   type Removal,
   SecretKey,
+  SecretSchedule,
   Testnet,
   Ticket,
   type Topic,
@@ -67,11 +68,19 @@ function tell(id: string, event: Event): void {
     say(id, 'item message', event.author, event.number, event.cursor, hex(event.content), ...sent, ...flags);
   }
   if (event.type === 'lagged') say(id, 'item lagged', event.missed);
-  if (event.type === 'missed') say(id, 'item missed', event.count);
+  if (event.type === 'missed') say(id, 'item missed', event.count, event.author, event.first, event.session);
+}
+
+function tellState(id: string, event: Event): void {
+  if (event.type === 'neighborUp') say(id, 'item up', event.peer);
+  if (event.type === 'neighborDown') say(id, 'item down', event.peer);
+  if (event.type === 'stateChanged') say(id, 'item state', event.state === 'joined');
+  if (event.type === 'historyEnd') say(id, 'item history_end');
+  if (event.type === 'keyInUse') say(id, 'item key_in_use');
 }
 
 const tellMember = (id: string, kind: string, member: Member): unknown =>
-  say(id, 'item', kind, member.id, member.nick, Buffer.from(member.status));
+  say(id, 'item', kind, member.id, member.nick, Buffer.from(member.status), member.since?.getTime());
 
 const text = (word: string): string => bytes(word).toString().replaceAll('\ufffd', '\ud800');
 
@@ -89,7 +98,7 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return nodes[name].id;
     case 'keyed': {
       const secretKey = second ? new SecretKey(bytes(second)) : SecretKey.generate();
-      nodes[name] = await Node.start({ ...parseOptions(first, testnet.nodeOptions), secretKey });
+      nodes[name] = await Node.start({ ...parseOptions(first, Testnet.nodeOptionsFor(testnet.bootstrap)), secretKey });
       return nodes[name].id;
     }
     case 'managed':
@@ -122,6 +131,44 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'join_name':
       topics[name] = await nodes[first].join(second, { secret: third });
       return;
+    case 'join_with': {
+      const [limit, start, secret] = words.slice(4);
+      const rotation = new SecretSchedule();
+      const begins = await rotation.change(new Date(Number(start)), secret);
+      const timeout = limit ? Number(limit) : undefined;
+      topics[name] = await nodes[first].join(new Ticket(second), { delivery: { maxPayload: Number(third) }, timeout, rotation });
+      return begins.getTime();
+    }
+    case 'join_id':
+      topics[name] = await nodes[first].join({ id: second }, { secret: third });
+      return;
+    case 'create_topic':
+      topics[name] = await nodes[first].join(Ticket.managed(nodes[first].id));
+      return;
+    case 'derive':
+      return Ticket.fromSecret(name, first);
+    case 'dial':
+      return topic.joinPeers([nodes[first].address]);
+    case 'is_closed':
+      return nodes[name].closed;
+    case 'testnet':
+      return (await Testnet.start({ nodes: 2, port: Number(name) })).close();
+    case 'drain':
+    case 'serve':
+      return 'impossible';
+    case 'observe':
+      for await (const event of queues[name]) tellState(id, event);
+      return;
+    case 'unsubscribe':
+      return queues[name].close();
+    case 'first': {
+      const watch = topic.watch(text(first));
+      for await (const value of watch) {
+        tellValue(id, value);
+        watch.close();
+      }
+      return;
+    }
     case 'any_with': {
       const wait = words[4] ? Number(words[4]) : undefined;
       const { member, content } = await topic.requestAny(bytes(first), { timeout: Number(second), nick: third, wait });
@@ -130,9 +177,9 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'to_neighbors':
       return topic.broadcastNeighbors(bytes(first));
     case 'holders': {
-      const sent = await topic.broadcast(bytes(first));
+      const sent = await topic.post(bytes(first));
       await topic.confirm(sent, { stores: 0, timeout: 1_200_000 });
-      for (const member of await topic.holders(sent ?? {})) tellMember(id, 'joined', member);
+      for (const member of await topic.holders(sent)) tellMember(id, 'joined', member);
       return;
     }
     case 'flush':
@@ -178,8 +225,9 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'remove':
       return topic.remove(first);
     case 'access': {
-      const { version, owner, members, removed } = first ? await topic.accessAfter(Number(first)) : topic.access();
-      return [version, owner, ...Object.entries(members).map(([key, role]) => `${key}=${ROLES.indexOf(role)}`), ...removed].join();
+      const { version, owner, hasConflict, members, removed } = first ? await topic.accessAfter(Number(first)) : topic.access();
+      const roles = Object.entries(members).map(([key, role]) => `${key}=${ROLES.indexOf(role)}`);
+      return [version, owner, hasConflict, ...roles, ...removed].join();
     }
     case 'path': {
       const path = nodes[name].path(first);
@@ -268,8 +316,8 @@ for await (const line of createInterface({ input: process.stdin })) {
     (value) => say(id, 'ok', value),
     (error) => {
       if (signal.aborted && error === signal.reason) say(id, 'canceled');
-      else if (error instanceof DttError) say(id, 'error', codes[error.code] ?? 0, error.written, error);
-      else say(id, 'error', 0, false, error);
+      else if (error instanceof DttError) say(id, 'error', codes[error.code] ?? 0, error.written, error.logLocked, error);
+      else say(id, 'error', 0, false, false, error);
     },
   );
 }

@@ -4,7 +4,8 @@ import { Buffer } from 'buffer';
 
 export * from 'dtt-web';
 
-export const Testnet = { start: async () => ({ nodeOptions: await (await fetch('/options.json')).json() }) };
+const nodeOptions = await (await fetch('/options.json')).json();
+export const Testnet = { start: async () => ({ nodeOptions }), nodeOptionsFor: () => nodeOptions };
 
 export async function* createInterface() {
   for (;;) yield* await read();
