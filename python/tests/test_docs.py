@@ -143,6 +143,7 @@ def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Te
         assert len(set().union(*heard)) == 3, heard
 
 
-def test_one_option_of_the_topics_is_changed_as_the_page_says() -> None:
-    (shown,) = re.findall(r"`(node_config\.[^`]+)`", (ROOT / "docs/languages/python.md").read_text())
-    assert eval(shown, {"node_config": dtt.NodeConfig()}) == dtt.TopicConfig(event_capacity=5000)
+def test_one_option_of_a_topic_is_changed_as_the_page_says(testnet: dtt.Testnet) -> None:
+    (shown,) = re.findall(r"`(node\.join\(ticket, options=[^`]+)`", (ROOT / "docs/languages/python.md").read_text())
+    with dtt.blocking.Node(testnet.node_config()) as node:
+        assert eval(shown, {"node": node, "ticket": dtt.Ticket.create()}).max_message_size == 8192
