@@ -6,6 +6,9 @@
 //!
 //! Closing loses what is in flight, so silence alone is not enough: the peer may be stopped for a moment, or this node may be offline. The
 //! peer has to answer through its relay, and be silent on the direct path before and after that.
+//!
+//! A router that changes its address also cuts the node's connection to the relay, so no peer can tell the node about the break. The node
+//! finds out only by sending, and keep-alives are too rare for that. So it sends heartbeats to one peer beyond its router.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -14,17 +17,17 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use iroh::EndpointId;
+use iroh::{EndpointId, TransportAddr};
 use tokio::{select, sync::Notify};
 
 use super::{manager::Peers, timers, verdict::Verdict};
 use crate::{
     base::{
-        connection::{Connection, Counters},
+        connection::{Connection, Counters, Path},
         platform::HAS_UDP,
         time::{Instant, sleep},
     },
-    transport::Fault,
+    transport::{Fault, address_ranking},
 };
 
 /// Round trips that an acknowledgment may take before the relay is tried. QUIC retransmits within them.
@@ -33,8 +36,8 @@ const ROUND_TRIPS: u32 = 3;
 const LAST_PROBES: u32 = 5;
 const LAST_ROUND_TRIPS: u32 = 2;
 
-/// Watches the direct connections for the node's lifetime. It reads their counters whenever the failure detector has `polled`, and at a
-/// longer interval while no topic sends: then an unanswered keep-alive shows a break.
+/// Watches the direct connections for the node's lifetime. It reads their counters whenever the failure detector has `polled`, and at
+/// each heartbeat: while no topic sends, an unanswered keep-alive shows a break.
 pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
     if !HAS_UDP || !peers.endpoint().has_relays() {
         return;
@@ -43,6 +46,8 @@ pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Ver
     let mut before: HashMap<usize, Counters> = HashMap::new();
     let mut checked_peers = HashSet::new();
     let mut checks = FuturesUnordered::new();
+    let mut heartbeat_at = Instant::now() + timers::HEARTBEAT_INTERVAL;
+    let is_needed = |peer: &EndpointId| !mode.is_paused() && peers.usage().is_used(peer);
     loop {
         select! {
             biased;
@@ -51,27 +56,48 @@ pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Ver
                 continue;
             }
             () = polled.notified() => {}
-            () = mode.sleep_until(Instant::now() + timers::SWEEP_INTERVAL) => {}
+            () = mode.sleep_until(heartbeat_at) => {}
         }
         let mut now = HashMap::new();
-        for (peer, connections) in peers.established() {
+        let established = peers.established();
+        for (&peer, connections) in &established {
             for connection in connections {
                 let counters = connection.counters();
                 now.insert(connection.id(), counters);
                 let is_unanswered = before
                     .get(&connection.id())
                     .is_some_and(|before| counters.acks == before.acks && counters.sent > before.sent);
-                let is_needed = || !mode.is_paused() && peers.usage().is_used(&peer);
-                if is_unanswered && is_direct(&connection) && is_needed() && checked_peers.insert(peer) {
-                    checks.push(async move {
-                        check(peers, connection, on_verdict).await;
-                        peer
-                    });
+                if is_unanswered && is_direct(connection) && is_needed(&peer) && checked_peers.insert(peer) {
+                    checks.push(check(peers, Observed::new(connection.clone()), on_verdict));
                 }
             }
         }
         before = now;
+        if Instant::now() < heartbeat_at {
+            continue;
+        }
+        heartbeat_at = Instant::now() + timers::HEARTBEAT_INTERVAL;
+        let candidates = established.iter().filter(|(peer, _)| !checked_peers.contains(*peer) && is_needed(peer));
+        if let Some(connection) = heartbeat_target(candidates.flat_map(|(_, connections)| connections)) {
+            checked_peers.insert(connection.remote_id());
+            let observed = Observed::new(connection.clone());
+            observed.probe();
+            checks.push(check(peers, observed, on_verdict));
+        }
     }
+}
+
+/// The choice is the same each time, so the heartbeats take the place of that connection's keep-alives.
+fn heartbeat_target<'a>(connections: impl Iterator<Item = &'a Connection>) -> Option<&'a Connection> {
+    let mut connections: Vec<_> = connections.collect();
+    connections.sort_by_key(|connection| connection.id());
+    connections.into_iter().find(|connection| connection.paths().iter().any(may_cross_nat))
+}
+
+/// An IPv6 address belongs to this machine, so the system reports its change.
+fn may_cross_nat(path: &Path) -> bool {
+    let TransportAddr::Ip(remote) = path.remote else { return false };
+    path.selected.is_some() && remote.is_ipv4() && !address_ranking::is_near(remote.ip())
 }
 
 /// A connection whose last path has timed out counts too.
@@ -91,25 +117,28 @@ impl Observed {
         Self { acks: connection.counters().acks, connection }
     }
 
+    fn probe(&self) {
+        // An empty datagram elicits an acknowledgment (RFC 9221).
+        self.connection.send_datagram(Bytes::new());
+    }
+
     fn is_silent(&self) -> bool {
         self.connection.close_reason().is_none() && self.connection.counters().acks == self.acks
     }
 }
 
-/// Replaces the peer's silent connections if the path of this one is broken.
-async fn check(peers: &Peers, unanswered: Connection, on_verdict: &impl Fn(Verdict)) {
-    let peer = unanswered.remote_id();
-    let round_trip = unanswered.round_trip().unwrap_or_default();
-    let unanswered = Observed::new(unanswered);
+/// Replaces the peer's silent connections if the path of this one is broken. Returns the peer.
+async fn check(peers: &Peers, unanswered: Observed, on_verdict: &impl Fn(Verdict)) -> EndpointId {
+    let peer = unanswered.connection.remote_id();
+    let round_trip = unanswered.connection.round_trip().unwrap_or_default();
     let all: Vec<Observed> = peers.all_to(&peer).into_iter().map(Observed::new).collect();
     let probe = || {
         for observed in &all {
-            // An empty datagram elicits an acknowledgment (RFC 9221).
-            observed.connection.send_datagram(Bytes::new());
+            observed.probe();
         }
     };
     if !is_broken(round_trip, || unanswered.is_silent(), probe, relay_works(peers, peer)).await {
-        return;
+        return peer;
     }
     tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer answers only through its relay");
     on_verdict(Verdict::PathBroken(peer));
@@ -122,6 +151,7 @@ async fn check(peers: &Peers, unanswered: Connection, on_verdict: &impl Fn(Verdi
     if !peers.endpoint().mode().is_paused() && peers.connect(peer).await.is_some() {
         on_verdict(Verdict::Recovered(peer));
     }
+    peer
 }
 
 /// Whether a path stays silent although the relay works. Returns false soon after the silence ends.
@@ -181,6 +211,8 @@ async fn ping_until_answered(peers: &Peers, peer: EndpointId) {
 mod tests {
     use std::cell::Cell;
 
+    use iroh::endpoint::LocalTransportAddr;
+
     use super::*;
     use crate::base::time::sleep_until;
 
@@ -205,6 +237,22 @@ mod tests {
         };
         let is_broken = is_broken(ROUND_TRIP, || Instant::now() < acknowledged_at.get(), probe, relay_works).await;
         (is_broken, begin.elapsed().as_millis(), is_relay_tried.get())
+    }
+
+    #[test]
+    fn only_a_path_that_may_cross_a_nat_gets_heartbeats() {
+        let ip = |text: &str| TransportAddr::Ip(text.parse().unwrap());
+        for (remote, is_selected, expected) in [
+            (ip("203.0.113.1:1"), true, true),
+            (ip("203.0.113.1:1"), false, false),
+            (ip("127.0.0.1:1"), true, false),
+            (ip("[2001:db8::1]:1"), true, false),
+            (TransportAddr::Relay("https://relay.example".parse().unwrap()), true, false),
+        ] {
+            let selected = is_selected.then_some(LocalTransportAddr::Ip(None));
+            let path = Path { remote, selected, round_trip: ROUND_TRIP };
+            assert_eq!(may_cross_nat(&path), expected, "{path:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -60,6 +60,8 @@ pub(super) const DEAD_AFTER: Duration = Duration::from_secs(2);
 pub(super) const FAILURE_TTL: Duration = Duration::from_secs(5);
 /// How often a suspected or awaited peer is probed.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a node sends through its NAT. Nobody can reach it between a change of the router's address and its next packet.
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// The spacing of the last probes on a direct path, before the relay takes over.
 pub(super) const PATH_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 

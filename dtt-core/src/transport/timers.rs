@@ -26,7 +26,7 @@ pub(super) const ADDRESS_DISCOVERY_INTERVAL: Duration = Duration::from_secs(600)
 pub(super) const HOME_RELAY_PROBE_TIME: Duration = Duration::from_millis(250);
 /// How often a ping through a relay is repeated. The peer may be reconnecting to that relay.
 #[cfg(not(target_family = "wasm"))]
-pub(super) const RELAY_PING_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const RELAY_PING_INTERVAL: Duration = Duration::from_millis(500);
 
 // Names
 

@@ -272,7 +272,8 @@ mod full {
     #[test]
     fn relay_takeover() {
         use takeover::Break::{MappingChanges, ReceiversAddressChanges, SendersAddressChanges, UdpBlocked};
-        takeover::takeover(&[UdpBlocked, MappingChanges, SendersAddressChanges, ReceiversAddressChanges]);
+        let others = [UdpBlocked, MappingChanges, SendersAddressChanges];
+        takeover::takeover(&[&others[..], &[ReceiversAddressChanges; 4]].concat());
     }
 
     #[test]

@@ -15,10 +15,14 @@ use super::{
 
 /// By then the path through the relay has timed out, and the nodes have stopped probing the relay.
 const IDLE: Duration = Duration::from_secs(35);
+/// Each member's number delays its break by this much, so that the breaks fall at different times between two heartbeats.
+const STAGGER: Duration = Duration::from_millis(250);
 /// By then iroh has also forgotten the outside addresses that it had discovered.
 const LONG_IDLE: Duration = Duration::from_secs(75);
 /// Without a takeover, the connection hangs for 30 s, or for 15 s after its last packet if the path through the relay has survived.
 const BEFORE_TIMEOUT: Duration = Duration::from_secs(14);
+/// What `docs/guides/relay.md` promises.
+const PROMISED: Duration = Duration::from_secs(5);
 
 /// What happens at the first member's router.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,19 +32,11 @@ pub(crate) enum Break {
     MappingChanges,
     /// The connection to the relay breaks too, and the first member sends.
     SendersAddressChanges,
-    /// The same, but the second member sends. The first one notices only at its next keep-alive.
+    /// The same, but the second member sends. The first one notices only at its next heartbeat.
     ReceiversAddressChanges,
 }
 
 impl Break {
-    /// What `docs/guides/relay.md` promises.
-    fn deadline(self) -> Duration {
-        match self {
-            Self::UdpBlocked | Self::MappingChanges | Self::SendersAddressChanges => Duration::from_secs(5),
-            Self::ReceiversAddressChanges => Duration::from_secs(12),
-        }
-    }
-
     fn happen(self, switch: &Switch, pair: &mut Swarm) {
         let index = pair.peer(0).index();
         let host = pair.peer(0).host();
@@ -68,21 +64,21 @@ pub(crate) fn takeover(breaks: &[Break]) {
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
     let options = &options_for(&relay);
     let switch = world.switch();
-    let run = |fault: Break, members: [Peer; 2]| {
-        let mut pair = meet(members, &format!("{fault:?}"));
+    let run = |fault: Break, index: u8, members: [Peer; 2]| {
+        let mut pair = meet(members, &format!("{fault:?} {index}"));
         // Nobody publishes before the break. Replication would otherwise replace the connection too, only later.
         let deadline = Instant::now() + LIMIT;
         while !pair[0].peer(0).ask("paths").unwrap().contains("direct") {
             assert!(Instant::now() < deadline, "{fault:?}: no direct path");
             sleep(Duration::from_millis(100));
         }
-        sleep(IDLE);
+        sleep(IDLE + STAGGER * u32::from(index));
         fault.happen(switch, &mut pair[0]);
         let begin = Instant::now();
         let text = pair[0].say(usize::from(fault != Break::SendersAddressChanges), 0).unwrap();
         let took = pair[0].await_heard(&text, LIMIT).unwrap().map(|heard| heard[0] - begin);
         println!("{fault:?}: heard after {took:.1?}");
-        let limit = if std::env::var_os("DTT_DEADLINES").is_some() { fault.deadline() } else { BEFORE_TIMEOUT };
+        let limit = if std::env::var_os("DTT_DEADLINES").is_some() { PROMISED } else { BEFORE_TIMEOUT };
         assert!(took.is_some_and(|took| took < limit), "{fault:?}: {took:?}");
         assert!(talk(&mut pair, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole(), "{fault:?}");
         match fault {
@@ -97,7 +93,7 @@ pub(crate) fn takeover(breaks: &[Break]) {
         let start = |(fault, index): (&Break, u8)| {
             let fault = *fault;
             let members = [index, index + 1].map(|index| home(world, Nat::KeepsPorts, index, options));
-            scope.spawn(move || run(fault, members))
+            scope.spawn(move || run(fault, index, members))
         };
         let runs: Vec<_> = breaks.iter().zip((1..).step_by(2)).map(start).collect();
         runs.into_iter().map(|run| run.join().unwrap()).collect()
