@@ -8,7 +8,7 @@ use std::{
 use iroh::{
     Endpoint, RelayMode, SecretKey,
     address_lookup::{PkarrPublisher, PkarrResolver},
-    endpoint::{PortmapperConfig, presets},
+    endpoint::{PortmapperConfig, Side, presets},
 };
 
 use super::{
@@ -40,7 +40,7 @@ pub(crate) async fn bind(
     let mut builder = book
         .tunnels
         .configure(access.endpoint_builder()?)
-        .transport_config(node_transport(config.bbr(), Some(NodeConfig::keep_alive())))
+        .transport_config(node_transport(config.bbr(), Side::Server))
         .relay_mode(RelayMode::Custom(access.choice.full_map()))
         .hooks(connections)
         .hooks(access.choice.clone())

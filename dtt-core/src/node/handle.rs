@@ -139,6 +139,7 @@ impl Node {
         let access = config.relay_access()?;
         let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
         endpoint.set_relays(access.clone());
+        endpoint.set_dial_transport(config.bbr());
         let (usage, token) = (PeerUsage::default(), CancellationToken::new());
         let duplicate_key = DuplicateKey::new(endpoint.clone(), access, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
@@ -411,7 +412,7 @@ async fn maintain(node: Weak<Inner>) {
         sleep(SWEEP_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         node.connections.close_unused(&node.usage);
-        node.endpoint.set_has_indirect_connection(node.connections.has_indirect());
+        node.endpoint.set_connectivity(node.connections.connectivity());
         if sleeps.was_long() {
             tracing::debug!(target: "dtt::node", "the machine has slept");
             node.network_changed().await;

@@ -1,23 +1,14 @@
 //! How many neighbors a node keeps, and what keeping them costs.
 
-use std::time::Duration;
-
 use iroh_gossip::proto::Config;
-use rand::RngExt;
 
 use super::config::NodeConfig;
-use crate::{
-    base::random,
-    config::{TopicConfig, table::Group},
-};
+use crate::config::{TopicConfig, table::Group};
 
 /// The fewest that keep a swarm connected.
 const LIGHT_NEIGHBORS: usize = 3;
 /// Hops of a shuffle after the first. Each costs as much as half a minute of a neighbor's keep-alives.
 const SHUFFLE_TTL: u16 = 2;
-/// iroh allows at most 5 s. Two ends with the same interval both send, and both acknowledge. If one is
-/// a little earlier, its keep-alive resets the timer of the other.
-const KEEP_ALIVE_MS: std::ops::Range<u64> = 4600..4900;
 
 impl NodeConfig {
     pub(crate) fn swarm(&self) -> Config {
@@ -26,11 +17,6 @@ impl NodeConfig {
         views.active_view_capacity = if self.light() { LIGHT_NEIGHBORS } else { self.neighbors() };
         views.shuffle_random_walk_length.0 = SHUFFLE_TTL;
         swarm
-    }
-
-    /// It is random, so that it differs from the peer's.
-    pub(crate) fn keep_alive() -> Duration {
-        Duration::from_millis(random::rng().random_range(KEEP_ALIVE_MS))
     }
 
     /// A topic must not look for more neighbors than it has room for.

@@ -25,7 +25,7 @@ use crate::{
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
-    transport::address_ranking,
+    transport::{Connectivity, address_ranking},
 };
 
 /// Round trips after which QUIC stops repeating a close at the latest: three probe time-outs. Each takes the round trip
@@ -105,10 +105,16 @@ impl Connections {
         self.lock().iter().filter_map(Watched::open).filter(depends).collect()
     }
 
-    /// Whether some connection, of any protocol, has no direct path.
-    pub(crate) fn has_indirect(&self) -> bool {
-        let is_direct = |connection: Connection| connection.paths().iter().any(|path| path.remote.is_ip());
-        !self.lock().iter().filter_map(Watched::open).all(is_direct)
+    /// Whether the connections, of any protocol, have direct paths.
+    pub(crate) fn connectivity(&self) -> Connectivity {
+        let mut connectivity = Connectivity::Unconnected;
+        for connection in self.lock().iter().filter_map(Watched::open) {
+            if !connection.paths().iter().any(|path| path.remote.is_ip()) {
+                return Connectivity::SomeIndirect;
+            }
+            connectivity = Connectivity::AllDirect;
+        }
+        connectivity
     }
 
     /// Closes connections that are of no use to the gossip layer.

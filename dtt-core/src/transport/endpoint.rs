@@ -15,13 +15,18 @@ use futures_util::{
 };
 use iroh::{
     Endpoint, EndpointAddr, EndpointId, RelayUrl, SecretKey, Watcher,
-    endpoint::{RelayStatus, RemoteInfo},
+    endpoint::{ConnectOptions, QuicTransportConfig, RelayStatus, RemoteInfo, Side},
 };
 use iroh_gossip::net::GOSSIP_ALPN;
 
 use super::{
-    outside_addresses::OutsideAddresses, ports::Ports, relay::RelayAccess, relay_choice::RELAY_PROBE_ALPN,
-    relay_fault::Fault, timers,
+    limits::node_transport,
+    outside_addresses::{Connectivity, OutsideAddresses},
+    ports::Ports,
+    relay::RelayAccess,
+    relay_choice::RELAY_PROBE_ALPN,
+    relay_fault::Fault,
+    timers,
 };
 use crate::{
     base::{
@@ -47,6 +52,8 @@ struct Inner {
     outside: OutsideAddresses,
     /// A program's own endpoint has none.
     relays: OnceLock<RelayAccess>,
+    /// A program's own endpoint dials with its own settings.
+    dial_transport: OnceLock<QuicTransportConfig>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
 }
@@ -79,6 +86,7 @@ impl From<Endpoint> for SharedEndpoint {
             mode: NodeMode::default(),
             outside: OutsideAddresses::default(),
             relays: OnceLock::new(),
+            dial_transport: OnceLock::new(),
             dialer: None,
         }))
     }
@@ -95,6 +103,7 @@ impl SharedEndpoint {
             mode: NodeMode::default(),
             outside: OutsideAddresses::default(),
             relays: OnceLock::new(),
+            dial_transport: OnceLock::new(),
             dialer: Some(dialer),
         }))
     }
@@ -177,9 +186,9 @@ impl SharedEndpoint {
         }
     }
 
-    /// While some connection runs through a relay or a tunnel, iroh keeps the outside addresses for hole punching.
-    pub(crate) fn set_has_indirect_connection(&self, has_one: bool) {
-        self.0.outside.set_has_indirect_connection(has_one);
+    /// It decides whether iroh has the outside addresses for hole punching, and whether they are refreshed.
+    pub(crate) fn set_connectivity(&self, connectivity: Connectivity) {
+        self.0.outside.set_connectivity(connectivity);
     }
 
     /// Follows [`SharedEndpoint::addr`] until the endpoint has gone. If another one takes its place, this follows that one.
@@ -211,6 +220,11 @@ impl SharedEndpoint {
 
     pub(crate) fn set_relays(&self, access: RelayAccess) {
         self.0.relays.get_or_init(|| access);
+    }
+
+    /// Makes dials use a node's settings for the end that dials.
+    pub(crate) fn set_dial_transport(&self, bbr: bool) {
+        self.0.dial_transport.get_or_init(|| node_transport(bbr, Side::Client));
     }
 
     pub(crate) fn relays(&self) -> Option<&RelayAccess> {
@@ -260,8 +274,18 @@ impl SharedEndpoint {
         if let Some(dial) = &self.0.dialer {
             return dial(peer.id).await.ok_or_else(|| "nobody answers".to_owned());
         }
+        Ok(Arc::new(self.connect_quic(peer).await?))
+    }
+
+    pub(super) async fn connect_quic(&self, peer: EndpointAddr) -> Result<iroh::endpoint::Connection, String> {
         let endpoint = self.get().ok_or("the endpoint is closed")?;
-        Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
+        let mut options = ConnectOptions::new();
+        if let Some(transport) = self.0.dial_transport.get() {
+            options = options.with_transport_config(transport.clone());
+        }
+        let handshake =
+            endpoint.connect_with_opts(peer, GOSSIP_ALPN, options).await.map_err(|error| error.to_string())?;
+        handshake.await.map_err(|error| error.to_string())
     }
 
     fn refresh_addresses(&self) {

@@ -1,11 +1,11 @@
 //! The limits of a QUIC connection, set to what gossip needs.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use iroh::endpoint::{QuicTransportConfig, VarInt};
+use iroh::endpoint::{QuicTransportConfig, Side, VarInt};
 use noq_proto::congestion::{Bbr3Config, ControllerFactory};
 
-use super::congestion::MessageCubicFactory;
+use super::{congestion::MessageCubicFactory, timers};
 
 /// Streams that a peer may have open to us. iroh-gossip 0.101 opens one for each topic and direction. While it waits
 /// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
@@ -38,13 +38,14 @@ const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 /// # Ok(()) }
 /// ```
 pub fn transport_config() -> QuicTransportConfig {
-    node_transport(false, None)
+    node_transport(false, Side::Server)
 }
 
-pub(crate) fn node_transport(bbr: bool, keep_alive: Option<Duration>) -> QuicTransportConfig {
+/// The settings of a node's connections. `Side::Client` is for those that it dials.
+pub(crate) fn node_transport(bbr: bool, side: Side) -> QuicTransportConfig {
     let mut builder = QuicTransportConfig::builder();
-    if let Some(interval) = keep_alive {
-        builder = builder.default_path_keep_alive_interval(interval);
+    if side == Side::Client {
+        builder = builder.default_path_keep_alive_interval(timers::DIALER_KEEP_ALIVE_INTERVAL);
     }
     let congestion: Arc<dyn ControllerFactory + Send + Sync> =
         if bbr { Arc::new(Bbr3Config::default()) } else { Arc::new(MessageCubicFactory) };
@@ -63,7 +64,10 @@ mod tests {
     use iroh_gossip::net::GOSSIP_ALPN;
     use noq_proto::congestion::Bbr3;
 
-    use crate::node::{Node, Testnet};
+    use crate::{
+        node::{Node, Testnet},
+        transport::SharedEndpoint,
+    };
 
     #[tokio::test]
     async fn the_option_chooses_the_congestion_control() {
@@ -72,6 +76,12 @@ mod tests {
         for (one, other, is_bbr) in [(0, 1, false), (1, 0, true)] {
             let connection = nodes[one].endpoint().connect(nodes[other].addr(), GOSSIP_ALPN).await.unwrap();
             assert_eq!(connection.congestion_state(PathId::ZERO).unwrap().into_any().is::<Bbr3>(), is_bbr);
+
+            // A dial has settings of its own.
+            let dialer = SharedEndpoint::from(nodes[one].endpoint().clone());
+            dialer.set_dial_transport(!is_bbr);
+            let connection = dialer.connect_quic(nodes[other].addr()).await.unwrap();
+            assert_eq!(connection.congestion_state(PathId::ZERO).unwrap().into_any().is::<Bbr3>(), !is_bbr);
         }
     }
 }

@@ -47,6 +47,7 @@ pub(crate) use self::{
     lan::{Lan, Nearby},
     limits::node_transport,
     nat::{Nat, Poller},
+    outside_addresses::Connectivity,
     port_mapping::{follow, ipv4_port},
     relay::RelayAccess,
     relay_fault::Fault,

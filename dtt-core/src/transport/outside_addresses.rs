@@ -9,6 +9,16 @@ use std::{collections::BTreeSet, net::SocketAddr};
 use iroh::{EndpointAddr, TransportAddr};
 use tokio::sync::watch;
 
+/// The paths of a node's connections.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Connectivity {
+    #[default]
+    Unconnected,
+    AllDirect,
+    /// Some connection runs through a relay or a tunnel, and so needs hole punching.
+    SomeIndirect,
+}
+
 /// `Nat` and `RelayChoice` learn the addresses, and `Nat::advertise` passes them to iroh.
 #[derive(Debug, Default)]
 pub(super) struct OutsideAddresses(watch::Sender<State>);
@@ -20,8 +30,7 @@ struct State {
     /// What iroh had discovered when address discovery was last paused. iroh forgets these addresses during a pause.
     discovered: Vec<SocketAddr>,
     is_discovery_paused: bool,
-    /// Whether some connection runs through a relay or a tunnel, and so needs hole punching.
-    has_indirect_connection: bool,
+    connectivity: Connectivity,
 }
 
 impl State {
@@ -32,7 +41,7 @@ impl State {
     fn for_iroh(&self) -> BTreeSet<SocketAddr> {
         if !self.is_discovery_paused {
             self.external.into_iter().collect()
-        } else if self.has_indirect_connection {
+        } else if self.connectivity == Connectivity::SomeIndirect {
             self.known().collect()
         } else {
             BTreeSet::new()
@@ -66,8 +75,14 @@ impl OutsideAddresses {
         self.change(|state| state.discovered.clear());
     }
 
-    pub(super) fn set_has_indirect_connection(&self, has_one: bool) {
-        self.change(|state| state.has_indirect_connection = has_one);
+    pub(super) fn set_connectivity(&self, connectivity: Connectivity) {
+        self.change(|state| state.connectivity = connectivity);
+    }
+
+    /// A refresh gives iroh the outside addresses, which starts hole punching on every connection. Direct connections need no refresh:
+    /// they break if their address changes, and the next dial refreshes it.
+    pub(super) fn need_periodic_refresh(&self) -> bool {
+        self.0.borrow().connectivity != Connectivity::AllDirect
     }
 
     /// The addresses to configure in iroh.
@@ -116,12 +131,17 @@ mod tests {
         outside.set_external(Some(external));
         assert_eq!(outside.for_iroh(), [external].into());
 
+        assert!(outside.need_periodic_refresh());
+
+        outside.set_connectivity(Connectivity::AllDirect);
         outside.pause_discovery(vec![discovered]);
+        assert!(!outside.need_periodic_refresh());
         assert_eq!(outside.for_iroh(), [].into());
         assert_eq!(named(inside), [inside, external, discovered]);
         assert_eq!(named(at("127.0.0.1:1")), [at("127.0.0.1:1")], "the machine is on no network");
 
-        outside.set_has_indirect_connection(true);
+        outside.set_connectivity(Connectivity::SomeIndirect);
+        assert!(outside.need_periodic_refresh());
         assert_eq!(outside.for_iroh(), [external, discovered].into());
 
         outside.resume_discovery();

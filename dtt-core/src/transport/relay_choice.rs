@@ -121,7 +121,7 @@ impl RelayChoice {
                 }
             }
         };
-        self.follow(situations, act, left).await;
+        self.follow(situations, act, || outside.need_periodic_refresh(), left).await;
     }
 
     async fn probe_now(&self, endpoint: &Endpoint) {
@@ -135,6 +135,7 @@ impl RelayChoice {
         &self,
         situations: impl Stream<Item = Situation>,
         act: impl Fn(Action) -> F,
+        needs_periodic_refresh: impl Fn() -> bool,
         left: impl Fn(&RelayUrl),
     ) {
         let mut situations = pin!(situations);
@@ -177,7 +178,10 @@ impl RelayChoice {
                 }
                 Some(()) = OptionFuture::from(until.map(sleep_until)) => {
                     if probed == Probed::Nothing {
-                        self.refresh_addresses();
+                        discover_until = Instant::now();
+                        if needs_periodic_refresh() {
+                            self.refresh_addresses();
+                        }
                     }
                     continue;
                 }
@@ -265,7 +269,10 @@ pub(super) fn without_address_discovery(config: &RelayConfig) -> Arc<RelayConfig
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::RefCell, time::Duration};
+    use std::{
+        cell::{Cell, RefCell},
+        time::Duration,
+    };
 
     use iroh::{
         RelayMode,
@@ -279,12 +286,14 @@ mod tests {
         /// The node has this home relay, in this network.
         At(Option<&'static str>, u8),
         Dial,
+        /// Whether all connections are direct from now on.
+        Direct(bool),
         Wait,
     }
 
     #[tokio::test(start_paused = true)]
     async fn relays_are_probed_only_while_the_node_needs_the_answer() {
-        use Event::{At, Dial, Wait};
+        use Event::{At, Dial, Direct, Wait};
 
         let url = |host: &str| format!("https://{host}").parse::<RelayUrl>().unwrap();
         let choice = RelayChoice::new(["a", "b", "c/?token=sesame"].map(url).into_iter().collect());
@@ -296,12 +305,14 @@ mod tests {
         let token = || map.get(&url("c")).and_then(|relay| relay.auth_token.clone());
         let (changes, mut situations) = tokio::sync::mpsc::unbounded_channel();
         let calls = RefCell::new(Vec::new());
+        let is_direct = Cell::new(false);
         let follow = choice.follow(
             stream::poll_fn(|cx| situations.poll_recv(cx)),
             |action| {
                 calls.borrow_mut().push(format!("{action:?} {}", probed()));
                 std::future::ready(())
             },
+            || !is_direct.get(),
             |left| calls.borrow_mut().push(format!("left {left}")),
         );
         let script = async {
@@ -313,6 +324,9 @@ mod tests {
                 (Wait, 598, "", ""),
                 (Wait, 2, "a", "ProbeNow a"),
                 (Wait, 15, "", "KeepAddresses a"),
+                (Direct(true), 1500, "", ""),
+                (Direct(false), 305, "a", "ProbeNow a"),
+                (Direct(true), 15, "", "KeepAddresses a"),
                 (Dial, 14, "a", "ProbeNow a"),
                 (Dial, 14, "a", ""),
                 (Wait, 2, "", "KeepAddresses a"),
@@ -334,6 +348,7 @@ mod tests {
                         choice.prepare_dial();
                         assert_eq!(token().as_deref(), Some("sesame"), "step {step}");
                     }
+                    Direct(is_it) => is_direct.set(is_it),
                     Wait => {}
                 }
                 sleep(Duration::from_secs(seconds)).await;

@@ -13,6 +13,12 @@ pub(super) const MAX_DIAL_TIME: Duration = Duration::from_secs(30);
 /// How long the list of interfaces is cached: all topics of a node rank addresses at the same time.
 pub(super) const INTERFACES_TTL: Duration = Duration::from_millis(100);
 
+// Connections
+
+/// The interval of keep-alives at the end that has dialed. The other end keeps iroh's 5 s, which is the most that iroh allows, and each
+/// keep-alive resets its timer. Both ends would send if their intervals differed by less than a round trip.
+pub(super) const DIALER_KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(4600);
+
 // Relays
 
 /// How long iroh keeps all relays after it has chosen one, or the network has changed. Its next round of probes lies within this time.
@@ -20,7 +26,7 @@ pub(super) const RELAY_CHOICE_TIME: Duration = Duration::from_secs(30);
 /// How long iroh keeps the home relay in its map after a dial or a new connection. That is longer than a dial or a round of probes, and
 /// shorter than the pause between two rounds.
 pub(super) const ADDRESS_DISCOVERY_TIME: Duration = Duration::from_secs(15);
-/// The longest pause in address discovery.
+/// The longest pause in address discovery, unless all connections are direct.
 pub(super) const ADDRESS_DISCOVERY_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a dial is kept whose only purpose is its first packet to the home relay.
 pub(super) const HOME_RELAY_PROBE_TIME: Duration = Duration::from_millis(250);
@@ -84,7 +90,9 @@ pub(super) const MAPPING_TIMEOUTS: crab_nat::TimeoutConfig =
 
 /// iroh's own selector prefers IPv6 by this much.
 pub(super) const IPV6_ADVANTAGE: Duration = Duration::from_millis(3);
-/// A connection changes to a path of the same kind only if that halves its round trip, and saves at least this much.
+/// iroh repeats hole punching each minute on a connection whose round trip is longer (iroh 1.4, `GOOD_ENOUGH_LATENCY`).
+pub(super) const HOLE_PUNCHING_REPEATS_ABOVE: Duration = Duration::from_millis(10);
+/// A connection changes to a faster path of the same kind only if that halves its round trip, and saves at least this much.
 pub(super) const MIN_PATH_GAIN: Duration = Duration::from_millis(5);
 
 // Multicast DNS
