@@ -15,8 +15,8 @@ use super::{
 
 /// By then the path through the relay has timed out, and the nodes have stopped probing the relay.
 const IDLE: Duration = Duration::from_secs(35);
-/// Each member's number delays its break by this much, so that the breaks fall at different times between two heartbeats.
-const STAGGER: Duration = Duration::from_millis(250);
+/// A break is delayed by this much for each earlier member, so that four pairs cover the time between two keep-alives.
+const STAGGER: Duration = Duration::from_millis(625);
 /// By then iroh has also forgotten the outside addresses that it had discovered.
 const LONG_IDLE: Duration = Duration::from_secs(75);
 /// Without a takeover, the connection hangs for 30 s, or for 15 s after its last packet if the path through the relay has survived.
@@ -72,7 +72,7 @@ pub(crate) fn takeover(breaks: &[Break]) {
             assert!(Instant::now() < deadline, "{fault:?}: no direct path");
             sleep(Duration::from_millis(100));
         }
-        sleep(IDLE + STAGGER * u32::from(index));
+        sleep(IDLE + STAGGER * u32::from(index - 1));
         fault.happen(switch, &mut pair[0]);
         let begin = Instant::now();
         let text = pair[0].say(usize::from(fault != Break::SendersAddressChanges), 0).unwrap();
