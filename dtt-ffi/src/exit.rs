@@ -4,9 +4,19 @@
 //! interpreter or its virtual machine are gone, so no callback may begin. Windows ends a process's threads before it tells a library, so
 //! nothing can be closed there.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    ffi::c_void,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use dtt_core::sync::Unpoisoned;
 
 static HAS_BEGUN: AtomicBool = AtomicBool::new(false);
+/// The addresses of the program's objects whose destructors were not called.
+static UNDESTROYED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Whether the program's code must no longer be called.
 pub(crate) fn has_begun() -> bool {
@@ -14,6 +24,11 @@ pub(crate) fn has_begun() -> bool {
     #[cfg(unix)]
     std::hint::black_box(&HANDLER);
     HAS_BEGUN.load(Ordering::Relaxed)
+}
+
+/// Keeps a pointer to an object that may no longer be destroyed. Otherwise, the program's leak checker would report that object as lost.
+pub(crate) fn keep_reachable(userdata: *mut c_void) {
+    UNDESTROYED.lock().unpoisoned().push(userdata.addr());
 }
 
 #[cfg(unix)]

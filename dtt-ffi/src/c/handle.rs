@@ -226,9 +226,10 @@ impl Userdata {
 
 impl Drop for Userdata {
     fn drop(&mut self) {
-        if let Some(destructor) = self.destructor.take()
-            && !crate::exit::has_begun()
-        {
+        let Some(destructor) = self.destructor.take() else { return };
+        if crate::exit::has_begun() {
+            crate::exit::keep_reachable(self.pointer);
+        } else {
             destructor(self.pointer);
         }
     }
