@@ -135,12 +135,30 @@ pub(super) struct Evidence<'a> {
 impl Evidence<'_> {
     /// Those of the numbers that no keeper has stored.
     pub(super) fn unstored(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
-        self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.stored))
+        let open = self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.stored));
+        self.without_acks(id, open, true)
     }
 
     /// Those of the numbers that no member has delivered.
     pub(super) fn undelivered(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
-        self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.delivered))
+        let open = self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.delivered));
+        self.without_acks(id, open, false)
+    }
+
+    /// Removes what the linked keepers, or else the other linked members, acknowledge. A log keeps no receipt of a session that it has
+    /// lost and is fetching again, and a watch does not repeat its acknowledgments.
+    fn without_acks(&self, id: &SessionId, mut open: Ranges, among_keepers: bool) -> Ranges {
+        for (_, link) in self.links.remote() {
+            if open.is_empty() {
+                break;
+            }
+            if link.is_keeper() == among_keepers
+                && let Some(ack) = link.acks.get(id)
+            {
+                open = open.without(&ack.confirmed).without(&ack.trimmed);
+            }
+        }
+        open
     }
 
     pub(super) fn state(&self, id: &SessionId, numbers: &Ranges) -> State {

@@ -93,6 +93,19 @@ fn a_message_has_the_first_state_that_applies() {
 }
 
 #[test]
+fn an_acknowledgment_counts_while_the_log_lacks_its_session() {
+    for (is_keeper, expected) in [(true, State::Stored), (false, State::Delivered)] {
+        let mut author = Author::new(session(0), true, true);
+        author.index.store.log = Some(new_log());
+        author.meet(1, is_keeper);
+        author.hear(1000, 1, &ack(author.id, 1));
+        assert_eq!(author.state(1000), State::Pending);
+        author.hear(1000, 1, &ack(author.id, 2));
+        assert_eq!(author.state(1000), expected);
+    }
+}
+
+#[test]
 fn a_paused_author_waits_for_a_dial_only_while_it_has_a_neighbor() {
     let mut author = Author::plain();
     author.is_paused = true;
