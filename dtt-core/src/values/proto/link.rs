@@ -184,8 +184,19 @@ impl OpenWatch {
         self.want.take().is_some()
     }
 
-    /// Requests the offers that beat the table, apart from those that another peer is sending.
-    pub(super) fn next_want(&mut self, table: &Table, is_coming: impl Fn(&Write) -> bool) -> Option<Request> {
+    /// The table has no room for a record that needs so many bytes.
+    pub(super) fn note_declined(&mut self, bytes: u64) {
+        self.needs_room = Some(self.needs_room.map_or(bytes, |least| least.min(bytes)));
+    }
+
+    /// Requests the offers that beat the table, apart from those that another peer is sending. An offer that is known to lack room is
+    /// declined without a request.
+    pub(super) fn next_want(
+        &mut self,
+        table: &Table,
+        is_coming: impl Fn(&Write) -> bool,
+        lacking_room: impl Fn(&Write) -> Option<u64>,
+    ) -> Option<Request> {
         if self.want.is_some() {
             return None;
         }
@@ -193,8 +204,26 @@ impl OpenWatch {
             let write = (*key, offer.rank);
             table.covers(&write) || !is_coming(&write)
         };
-        let due = self.offers.extract_if(.., is_due).filter(|(key, offer)| !table.covers(&(*key, offer.rank)));
-        self.want = Some(due.take(MAX_NAMED).collect()).filter(|want: &BTreeMap<_, _>| !want.is_empty());
+        let mut want = BTreeMap::new();
+        let mut declined = Vec::new();
+        for (key, offer) in self.offers.extract_if(.., is_due) {
+            let write = (key, offer.rank);
+            if table.covers(&write) {
+                continue;
+            }
+            if let Some(bytes) = lacking_room(&write) {
+                declined.push(bytes);
+                continue;
+            }
+            want.insert(key, offer);
+            if want.len() == MAX_NAMED {
+                break;
+            }
+        }
+        for bytes in declined {
+            self.note_declined(bytes);
+        }
+        self.want = Some(want).filter(|want| !want.is_empty());
         Some(Request::Want(self.want.as_ref()?.keys().copied().collect()))
     }
 

@@ -10,13 +10,13 @@ use super::{
     calls::{Call, Receipt},
     feed::{Feed, Form},
     link::Link,
-    table::Table,
+    table::{KEY_OVERHEAD, Table, cost},
 };
 use crate::{
     base::ids::PeerId,
     delivery::{Demand, LinkView, Stamp},
     store::{RowKey, RowState, ValueRow},
-    wire::v2::values::{KeyHash, Rank, Record, Role},
+    wire::v2::values::{KeyHash, Rank, Record, Role, Write},
 };
 
 /// A version may exceed the receiver's Unix microseconds by this much. The ceiling rises with time, so nobody can freeze a key.
@@ -84,6 +84,8 @@ pub(crate) struct Machine {
     /// The highest voided record of each key, while it beats the winner. The owner may still add it to a manifest.
     voided: BTreeMap<KeyHash, Record>,
     receipts: BTreeMap<KeyHash, Receipt>,
+    /// The rank and the cost of each key's last record that had no room. Otherwise, each new link would fetch that record again.
+    too_large: BTreeMap<KeyHash, (Rank, u64)>,
     /// `values.size`.
     limit: u64,
     role: Role,
@@ -129,6 +131,7 @@ impl Machine {
             table: Table::default(),
             voided: BTreeMap::new(),
             receipts: BTreeMap::new(),
+            too_large: BTreeMap::new(),
             limit,
             role,
             follows,
@@ -247,6 +250,7 @@ impl Machine {
             }
             let growth = self.table.growth(&record);
             if growth > self.room() {
+                self.note_too_large(&record);
                 self.decline(from, growth);
                 continue;
             }
@@ -255,6 +259,24 @@ impl Machine {
             self.store(&record);
             self.insert(record, form, Some(from.peer));
         }
+    }
+
+    fn note_too_large(&mut self, record: &Record) {
+        let key = record.key_hash();
+        if self.too_large.len() < self.max_keys() || self.too_large.contains_key(&key) {
+            self.too_large.insert(key, (record.rank(), cost(record)));
+        }
+    }
+
+    /// The bytes that a write needs, if it was fetched before and still has no room.
+    fn lacking_room(&self, (key, rank): &Write) -> Option<u64> {
+        let (_, bytes) = self.too_large.get(key).filter(|(declined, _)| declined == rank)?;
+        Some(self.table.growth_at(key, *bytes)).filter(|growth| *growth > self.room())
+    }
+
+    /// The table has no room for more keys than this.
+    fn max_keys(&self) -> usize {
+        usize::try_from(2 * self.limit / KEY_OVERHEAD).unwrap_or(usize::MAX)
     }
 
     /// Tells the watches of the next winner, unless it deletes a key without a value. A new member would otherwise be told of every key
@@ -280,6 +302,9 @@ impl Machine {
     fn insert(&mut self, record: Record, form: Option<Form>, source: Option<PeerId>) {
         let write @ (key, rank) = record.write();
         self.table.insert(record);
+        if self.too_large.get(&key).is_some_and(|(declined, _)| *declined <= rank) {
+            self.too_large.remove(&key);
+        }
         self.serial += 1;
         self.is_changed = true;
         if self.voided.get(&key).is_some_and(|voided| voided.rank() <= rank) {

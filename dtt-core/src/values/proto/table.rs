@@ -47,7 +47,12 @@ impl Table {
 
     /// By how many bytes a record would grow the table.
     pub(super) fn growth(&self, record: &Record) -> u64 {
-        cost(record).saturating_sub(self.get(&record.key_hash()).map_or(0, cost))
+        self.growth_at(&record.key_hash(), cost(record))
+    }
+
+    /// The same for a record of this key that counts so many bytes.
+    pub(super) fn growth_at(&self, key: &KeyHash, bytes: u64) -> u64 {
+        bytes.saturating_sub(self.get(key).map_or(0, cost))
     }
 
     /// Returns the record that it replaces.
@@ -75,7 +80,8 @@ impl Table {
     }
 }
 
-fn cost(record: &Record) -> u64 {
+/// What a record counts in `values.size`.
+pub(super) fn cost(record: &Record) -> u64 {
     record.size() as u64 + KEY_OVERHEAD
 }
 

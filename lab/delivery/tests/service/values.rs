@@ -122,6 +122,29 @@ fn each_limit_is_named_and_nothing_is_lost() {
 }
 
 #[test]
+fn a_value_that_has_no_room_is_sent_only_once() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        for has_small_value in [false, true] {
+            let [author, other] = world.swarm().await;
+            if has_small_value {
+                set(&author, "small", "1").await.unwrap();
+            }
+            set(&author, "large", vec![0; 60_000]).await.unwrap();
+            sleep(seconds(1.0)).await;
+            let before = machine.network.traffic().values;
+            let small = world.peer().await.meet_with(&author, with_options("values.size=1KiB")).await;
+            for _ in 0..5 {
+                assert_fails(values(&small).await, ErrorKind::Refused, "the limit of 1024 bytes");
+            }
+            assert!(small.topic.neighbors().contains(&other.id()));
+            let sent = machine.network.traffic().values - before;
+            assert!((60_000..120_000).contains(&sent), "{sent} bytes");
+        }
+    });
+}
+
+#[test]
 fn a_timeout_says_whether_the_write_has_happened() {
     simulate(async |mut world| {
         let [alone] = world.swarm().await;

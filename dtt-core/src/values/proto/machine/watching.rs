@@ -8,7 +8,6 @@ use crate::{
     values::proto::{
         feed::Form,
         link::{Link, LinkState, OpenWatch},
-        table::KEY_OVERHEAD,
     },
     wire::v2::values::{Request, Status, Update, WatchValues, Write},
 };
@@ -175,14 +174,13 @@ impl Machine {
     }
 
     fn note_offers(&mut self, handle: Handle, offers: Vec<Write>) {
-        // The table has no room for more keys than this.
-        let max_offers = 2 * self.limit / KEY_OVERHEAD;
+        let max_offers = self.max_keys();
         for offer in offers {
             if self.table.covers(&offer) {
                 continue;
             }
             let Some(link) = self.link(handle) else { return };
-            if (link.watch.offer_count() as u64) < max_offers {
+            if link.watch.offer_count() < max_offers {
                 link.watch.note_offer(offer);
             } else {
                 self.decline(handle, self.room() + 1);
@@ -198,7 +196,10 @@ impl Machine {
         let mut request = link.watch.next_verdicts().or_else(|| self.begin_round(&mut link));
         if request.is_none() {
             let is_coming = |write: &Write| self.links.values().any(|other| other.watch.is_fetching(write));
-            request = link.watch.next_want(&self.table, is_coming).or_else(|| link.watch.next_confirm());
+            let needed_room = link.watch.needs_room;
+            request = link.watch.next_want(&self.table, is_coming, |write| self.lacking_room(write));
+            request = request.or_else(|| link.watch.next_confirm());
+            self.is_changed |= link.watch.needs_room != needed_room;
         }
         let ended = link.watch.end_round();
         self.links.insert(handle.peer, link);
@@ -219,9 +220,11 @@ impl Machine {
         if self.links.values().any(|other| other.watch.is_downloading()) {
             return None;
         }
-        let is_download = self.table.is_empty() && link.status().is_some_and(|status| status.digest.is_some());
+        // Without a digest, the peer would send all its records, also those that had no room.
+        let digest = self.table.digest().or((!self.too_large.is_empty()).then_some(0));
+        let is_download = digest.is_none() && link.status().is_some_and(|status| status.digest.is_some());
         link.watch.begin_comparing(self.stamp, is_download);
-        Some(Request::Reconcile(self.table.digest()))
+        Some(Request::Reconcile(digest))
     }
 
     fn note_reconciled(&mut self, handle: Handle, round: Stamp) {
@@ -272,7 +275,7 @@ impl Machine {
         self.declined += 1;
         self.is_changed = true;
         if let Some(link) = self.link(from) {
-            link.watch.needs_room = Some(link.watch.needs_room.map_or(bytes, |least| least.min(bytes)));
+            link.watch.note_declined(bytes);
         }
     }
 

@@ -197,6 +197,27 @@ fn a_peer_is_asked_again_when_the_smallest_declined_record_fits() {
 }
 
 #[test]
+fn a_declined_record_is_fetched_again_only_when_it_fits() {
+    let mut solo = Solo::limited(MEMBER, 512);
+    let costing = |key, version, bytes: usize| record(key, version, bytes - 257);
+    let declined = costing("b", 1, 300);
+    solo.receive(None, vec![costing("a", 1, 1024), declined.clone()], Arrival::Pushed);
+    let feed = solo.serve(9);
+    let is_wanted = |solo: &mut Solo, peer, write| {
+        let link = solo.meet(peer, MEMBER);
+        solo.update(link, Update::Offers(vec![write]));
+        solo.requests(link).iter().any(|request| matches!(request, Request::Want(_)))
+    };
+    assert!(!is_wanted(&mut solo, 1, declined.write()));
+    assert_eq!(fullness(&mut solo, feed), [true]);
+    assert!(is_wanted(&mut solo, 2, costing("b", 2, 300).write()), "another write may be smaller");
+    solo.write(costing("a", 2, 1024 - 299));
+    assert!(!is_wanted(&mut solo, 3, declined.write()));
+    solo.write(costing("a", 3, 1024 - 300));
+    assert!(is_wanted(&mut solo, 4, declined.write()));
+}
+
+#[test]
 fn an_input_that_changes_nothing_wakes_no_task() {
     type Input = fn(&mut Machine);
     let mut solo = Solo::new(JOB);
