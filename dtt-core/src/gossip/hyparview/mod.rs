@@ -152,6 +152,9 @@ impl<P: PeerIdentity> Swarm<P> {
         if self.has_few_neighbors() {
             self.refill_active_view(&mut outputs, now);
         }
+        if let Some(neighbor) = replying_to {
+            lower_priority_to(neighbor, &mut outputs);
+        }
         if let Some((peer, _, Some(data))) = &sender
             && let Some(neighbor) = self.neighbors.iter_mut().find(|it| it.peer == *peer)
         {
@@ -335,5 +338,18 @@ impl<P: PeerIdentity> Swarm<P> {
             () => &old,
         };
         candidates.choose(&mut self.rng).copied().unwrap_or_default()
+    }
+}
+
+/// A reply has the priority of its request, and a peer cannot tell a late reply from a request. Two neighbors would pass a high priority
+/// back and forth, and after each eviction of one of them it would evict another node.
+fn lower_priority_to<P: PeerIdentity>(neighbor: P, outputs: &mut [OutEvent<P>]) {
+    for output in outputs {
+        if let OutEvent::SendMessage(to, encoded) = output
+            && *to == neighbor
+            && let Some(mut message) = SwarmMessage::decode(encoded)
+        {
+            message.set_priority(Priority::Low, encoded);
+        }
     }
 }

@@ -172,6 +172,28 @@ fn a_crowd_that_joins_one_node_at_once_soon_agrees() {
     }
 }
 
+/// The limit on repeated `Neighbor` messages does not apply here, since a round trip takes longer than `NEIGHBOR_HANDSHAKE`.
+#[test]
+fn a_crowd_behind_a_congested_link_stops_replacing_its_neighbors() {
+    let mut world = World::new(16);
+    let mut under_way: Vec<_> = (1..16).map(|peer| (peer, InEvent::Command(Command::Join(vec![0])))).collect();
+    for hop in 0..200 {
+        world.now += timers::NEIGHBOR_HANDSHAKE;
+        for (at, event) in std::mem::take(&mut under_way) {
+            for output in world.nodes[at as usize].handle(event, world.now) {
+                match output {
+                    OutEvent::SendMessage(to, message) => under_way.push((to, InEvent::RecvMessage(at, message))),
+                    OutEvent::EmitEvent(Event::NeighborDown(peer)) => assert!(hop < 100, "{at} loses {peer}"),
+                    _ => {}
+                }
+            }
+        }
+    }
+    for node in 0..16 {
+        assert!(!world.neighbors(node).is_empty(), "{node} is isolated");
+    }
+}
+
 /// Node 0 has room for two of the three others. Without node 0, each of those has only two neighbors.
 fn three_around_a_small_node() -> World {
     let mut world = World::new(4);
