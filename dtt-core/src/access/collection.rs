@@ -184,7 +184,7 @@ impl Collector {
             {
                 return;
             }
-            mode.sleep_until(Instant::now() + timers::REJOIN_BACKOFF.delay(attempt)).await;
+            mode.sleep_until(Instant::now() + timers::COLLECTION_BACKOFF.delay(attempt)).await;
         }
     }
 

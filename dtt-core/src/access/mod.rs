@@ -10,9 +10,9 @@ mod list;
 mod manifest;
 mod names;
 mod owner;
+mod peer_cache;
 mod places;
 mod record;
-mod remembered;
 mod service;
 mod state;
 #[cfg(test)]

@@ -18,7 +18,7 @@ use super::{
     exchange::Exchange,
     list::{AccessList, OpenInvitation},
     owner::redemption,
-    remembered,
+    peer_cache::PeerCache,
     state::{AccessState, removed},
     timers,
 };
@@ -31,7 +31,7 @@ use crate::{
     },
     delivery::Delivery,
     discovery::Discovery,
-    gossip::{Gossip, Membership},
+    gossip::Gossip,
     peers::{Control, Handlers},
     presence::Presence,
     values::Values,
@@ -76,17 +76,14 @@ impl Access {
     }
 
     /// Starts its tasks. `waiting` has the peers for which streams wait.
-    pub(crate) fn start(
-        &self,
-        mut waiting: mpsc::UnboundedReceiver<PeerId>,
-        discovery: Arc<Discovery>,
-        membership: Arc<Membership>,
-    ) {
+    pub(crate) fn start(&self, mut waiting: mpsc::UnboundedReceiver<PeerId>, discovery: Arc<Discovery>) {
         let exchange = self.exchange.clone();
+        let peer_cache = Arc::new(PeerCache { exchange: exchange.clone(), slots: self.commands.gossip.slots() });
+        discovery.set_redial_policy(peer_cache.clone());
         for task in [
             self.collector.clone().run(discovery.context.mode.clone()).boxed(),
             exchange.clone().leave_when_removed().boxed(),
-            remembered::run(exchange.clone(), discovery, membership, self.commands.gossip.slots()).boxed(),
+            peer_cache.run(discovery).boxed(),
         ] {
             task::spawn(exchange.token.clone().run_until_cancelled_owned(task).map(drop).boxed());
         }

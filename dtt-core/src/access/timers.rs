@@ -15,8 +15,8 @@ pub(super) const REDEEM_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const SECOND_ANSWER_WAIT: Duration = Duration::from_secs(2);
 /// How long the transfer of manifests from one peer holds up that from another.
 pub(super) const MANIFEST_WAIT: Duration = Duration::from_secs(2);
-/// Between dials of remembered members, while a node has few neighbors, and between collections that reach nobody.
-pub(super) const REJOIN_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(600));
+/// Between collections that reach nobody.
+pub(super) const COLLECTION_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(600));
 /// How long one collection of a removed writer's messages may take. An admin's request outlasts that.
 pub(super) const COLLECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long another process may keep a shared folder locked, and how often that is tested.

@@ -213,6 +213,9 @@ impl DiscoveryDriver {
         } else {
             self.input(Input::NeighborDown(*peer.as_bytes()));
         }
+        if self.discovery.redial_policy().is_some() && self.discovery.membership.has_neighbors() {
+            self.redial();
+        }
         if self.tracker.is_hosted() {
             self.rejoin_host = None.into();
         } else if was_hosted && !self.tracker.is_paused() {
@@ -246,7 +249,7 @@ impl DiscoveryDriver {
         }
     }
 
-    /// Dials remembered peers, if there is no neighbor.
+    /// Dials remembered peers, if the topic lacks neighbors.
     pub(crate) fn redial(&mut self) {
         if self.discovery.context.mode.is_paused() {
             return;

@@ -50,6 +50,6 @@ pub(crate) use self::{
     driver::DiscoveryDriver,
     keys::{KeySchedule, Keys, SlotItem, SlotKeys},
     proto::{MessageHash, TopicState},
-    service::Discovery,
+    service::{Discovery, RedialPolicy},
     state::{KnownPeers, State},
 };

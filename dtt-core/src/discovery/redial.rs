@@ -10,7 +10,10 @@ use tokio::sync::Semaphore;
 
 use super::{search::Outcome, service::Discovery, timers};
 use crate::{
-    base::{overload::timeout_in_steps, time::sleep_until},
+    base::{
+        overload::timeout_in_steps,
+        time::{sleep, sleep_until},
+    },
     peers::{Attempts, DialPriority},
     stats::FoundBy,
     transport::Nearby,
@@ -18,24 +21,25 @@ use crate::{
 
 /// Peers that are dialed at a time.
 const PARALLEL_DIALS: usize = 2;
-/// A topic with fewer neighbors joins every member on the local network.
+/// A topic with fewer neighbors joins every member on the local network. A managed one also goes on dialing cached peers.
 const MIN_NEIGHBORS: usize = 3;
 /// After the first round, so many of the newest peers of a kind are proposed again, and as many of the others. Most programs have another
 /// key at each start, so many of these peers are gone for good, and each dial costs some packets.
 const RETRIED_PEERS: usize = 2;
 
-/// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has a neighbor.
+/// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has enough neighbors.
 pub(crate) async fn redial(discovery: Arc<Discovery>) {
     let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
     let (permits, mut rounds, mut is_first) = (Semaphore::new(PARALLEL_DIALS), None, true);
-    while !discovery.membership.has_neighbors() {
-        let all = std::mem::take(&mut is_first);
-        let some = |peers: Vec<EndpointAddr>| if all { peers } else { some_of(peers) };
-        let nearby = context.nearby.iter().flat_map(|nearby| nearby.seen()).map(|peer| (peer, FoundBy::Lan));
-        let given = some(context.known_peers.given()).into_iter().map(|peer| (peer, FoundBy::Given));
-        let known = some(context.known_peers.newest_first()).into_iter().map(|peer| (peer, FoundBy::Remembered));
-        let peers: Vec<_> = nearby.chain(given).chain(known).collect();
+    let mut delays = 0;
+    while lacks_neighbors(&discovery) {
+        let is_isolated = !discovery.membership.has_neighbors();
+        if !is_isolated {
+            sleep(timers::FEW_NEIGHBORS_BACKOFF.delay(delays)).await;
+            delays += 1;
+        }
+        let peers = candidates(&discovery, std::mem::take(&mut is_first) && is_isolated);
         if peers.is_empty() && context.nearby.is_none() {
             // The caller that names a peer dials it first. That may fail, or the peer may not be up yet.
             context.known_peers.is_given().await;
@@ -48,20 +52,60 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
             }
             connector.peers().due(peer.id).await;
             let _permit = permits.acquire().await;
-            join(discovery, peer, found_by).await
+            let id = peer.id;
+            let connects = dial(discovery, peer, found_by).await;
+            let is_wanted = match discovery.redial_policy() {
+                Some(policy) => {
+                    connects
+                        && policy.admits(id).await
+                        && lacks_neighbors(discovery)
+                        && !discovery.membership.has_neighbor(&id)
+                }
+                None => connects,
+            };
+            if is_wanted {
+                join_dialed(discovery, id, found_by).await;
+            }
+            connects
         };
         let (mut joins, mut has_connected) = (peers.into_iter().map(propose).collect::<FuturesUnordered<_>>(), false);
         while let Some(is_connected) = joins.next().await {
-            if discovery.membership.has_neighbors() {
+            if !lacks_neighbors(discovery) {
                 return;
             }
             has_connected |= is_connected;
+        }
+        if !is_isolated {
+            continue;
         }
         // The peer table has no backoff for a peer that accepts dials but ignores this topic's joins.
         let round = Attempts::after(rounds);
         rounds = (has_connected || is_empty && context.nearby.is_some()).then_some(round);
         sleep_until(round.next(DialPriority::Cached)).await;
     }
+}
+
+fn lacks_neighbors(discovery: &Discovery) -> bool {
+    // A join evicts a neighbor of a peer that has no room. Members that each wanted all their slots filled would do that forever.
+    let enough = discovery.redial_policy().map_or(1, |policy| policy.slots().saturating_sub(1).clamp(1, MIN_NEIGHBORS));
+    discovery.membership.neighbors().len() < enough
+}
+
+/// The peers of one round: `all` that are known, or some of each kind.
+fn candidates(discovery: &Discovery, all: bool) -> Vec<(EndpointAddr, FoundBy)> {
+    let context = &discovery.context;
+    if let Some(peers) = discovery.redial_policy().and_then(|policy| policy.only_peers()) {
+        return peers.into_iter().map(|peer| (peer.into(), FoundBy::Remembered)).collect();
+    }
+    let is_new = |peer: &EndpointAddr| !discovery.membership.has_neighbor(&peer.id);
+    let some = |mut peers: Vec<EndpointAddr>| {
+        peers.retain(is_new);
+        if all { peers } else { some_of(peers) }
+    };
+    let nearby = context.nearby.iter().flat_map(|nearby| nearby.seen()).filter(is_new).map(|peer| (peer, FoundBy::Lan));
+    let given = some(context.known_peers.given()).into_iter().map(|peer| (peer, FoundBy::Given));
+    let known = some(context.known_peers.newest_first()).into_iter().map(|peer| (peer, FoundBy::Remembered));
+    nearby.chain(given).chain(known).collect()
 }
 
 /// Joins a leaf's last host again and again. Other leaves that have lost the same host may become its neighbors, which ends [`redial`].
@@ -116,6 +160,15 @@ fn is_wanted(member: &EndpointAddr, nearby: &Nearby, discovery: &Discovery) -> b
 /// Dials a peer, and joins it only if it connects, so that gossip never spreads a dead one. Returns whether it
 /// connected.
 async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy) -> bool {
+    let id = peer.id;
+    let connects = dial(discovery, peer, found_by).await;
+    if connects {
+        join_dialed(discovery, id, found_by).await;
+    }
+    connects
+}
+
+async fn dial(discovery: &Discovery, peer: EndpointAddr, found_by: FoundBy) -> bool {
     let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return false };
     let id = peer.id;
@@ -128,8 +181,11 @@ async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy)
     if found_by == FoundBy::Lan {
         discovery.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }
-    if connects
-        && let Ok(sender) = discovery.membership.sender()
+    connects
+}
+
+async fn join_dialed(discovery: &Arc<Discovery>, id: EndpointId, found_by: FoundBy) {
+    if let Ok(sender) = discovery.membership.sender()
         && let Some(rest) = discovery.supervise(id, true)
     {
         discovery.joins.note_found(id, found_by);
@@ -138,5 +194,4 @@ async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy)
             Err(error) => tracing::debug!(target: "dtt::topic", peer = %id.fmt_short(), %error, "a join failed"),
         }
     }
-    connects
 }

@@ -1,7 +1,11 @@
 //! The discovery of one topic, as its handles and its driver share it.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
+use futures_util::future::BoxFuture;
 use iroh::{EndpointAddr, EndpointId};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -26,6 +30,18 @@ use crate::{
     transport::duplicate_key::DuplicateKey,
 };
 
+/// What a managed topic adds to the dials of cached peers. Such a topic goes on dialing until it has several neighbors.
+pub(crate) trait RedialPolicy: Send + Sync {
+    /// How many neighbors the node has room for.
+    fn slots(&self) -> usize;
+
+    /// Set while only these peers are worth a dial.
+    fn only_peers(&self) -> Option<Vec<EndpointId>>;
+
+    /// Whether a connected peer is a member.
+    fn admits(&self, peer: EndpointId) -> BoxFuture<'_, bool>;
+}
+
 pub(crate) struct Discovery {
     pub(crate) context: Context,
     pub(crate) samples: Samples,
@@ -36,6 +52,7 @@ pub(crate) struct Discovery {
     /// Notified when the program has named members.
     pub(super) named: Notify,
     clock_skew: Arc<ClockSkew>,
+    redial_policy: OnceLock<Weak<dyn RedialPolicy>>,
 }
 
 impl Discovery {
@@ -49,7 +66,17 @@ impl Discovery {
             search: Search::default(),
             named: Notify::new(),
             clock_skew: Arc::default(),
+            redial_policy: OnceLock::new(),
         }
+    }
+
+    /// Is called before the topic starts. The policy applies for as long as its owner keeps it.
+    pub(crate) fn set_redial_policy(&self, policy: Arc<dyn RedialPolicy>) {
+        self.redial_policy.get_or_init(|| Arc::downgrade(&policy));
+    }
+
+    pub(super) fn redial_policy(&self) -> Option<Arc<dyn RedialPolicy>> {
+        self.redial_policy.get()?.upgrade()
     }
 
     /// Joins peers that the program names. Unanswered joins are repeated until `token` is canceled.

@@ -28,6 +28,8 @@ pub(super) const STABLE_JOIN_AGE: Duration = Duration::from_secs(30);
 pub(super) const LOOKUP_GRACE: Duration = Duration::from_secs(60);
 /// How long a peer may take to answer a dial. Then the next one is dialed.
 pub(super) const CACHED_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay before each round of such dials, while a managed topic has some neighbors but too few.
+pub(super) const FEW_NEIGHBORS_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(600));
 /// Members on the local network respond to a query within this time. Multicast DNS has no end of a lookup.
 pub(super) const LAN_RESPONSE_TIME: Duration = Duration::from_secs(1);
 

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
-use tokio::sync::Notify;
 
 use super::{channel::Sender, neighbor_kind::NeighborKind};
 use crate::{
@@ -81,7 +80,7 @@ impl TopicSender for Sender {
 /// The one source of a topic's neighbors and of its pause. Only the topic's driver changes them, in step with the events that
 /// subscribers get and with the inputs of the state machines.
 #[derive(Debug, Default)]
-pub(crate) struct Membership(Mutex<State>, Notify);
+pub(crate) struct Membership(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -117,12 +116,6 @@ impl Membership {
         } else {
             neighbors.remove(&peer)
         };
-        self.1.notify_one();
-    }
-
-    /// Waits until the neighbors have changed since the last call. It has one caller.
-    pub(crate) async fn changed(&self) {
-        self.1.notified().await;
     }
 
     pub(crate) fn neighbors(&self) -> HashSet<EndpointId> {

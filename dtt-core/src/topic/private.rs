@@ -103,7 +103,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         true => Role::Leaf,
     });
     if let Some(access) = &access {
-        access.start(waiting, discovery.clone(), membership.clone());
+        access.start(waiting, discovery.clone());
     }
 
     values.start(control.clone(), token.clone());

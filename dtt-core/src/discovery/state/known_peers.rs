@@ -26,6 +26,7 @@ struct Inner {
     /// Notified of changes that are to be written.
     changed: Option<Arc<Notify>>,
     is_given: Notify,
+    is_met: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -80,7 +81,13 @@ impl KnownPeers {
         }
         peers.is_changed = true;
         drop(peers);
+        self.0.is_met.notify_one();
         self.0.changed.iter().for_each(|changed| changed.notify_one());
+    }
+
+    /// Waits until a neighbor has been noted since the last call. It has one caller.
+    pub(crate) async fn is_met(&self) {
+        self.0.is_met.notified().await;
     }
 
     /// Forgets a peer that is no member anymore.
