@@ -239,19 +239,22 @@ impl Model<'_> {
         let floor = trace.processes[process].started.saturating_sub(reach + IDLE_TIMEOUT);
         let Some(published) = trace.published.get(id).filter(|it| it.at < floor) else { return false };
         let came = self.delivered[process].get(id).copied().unwrap_or(Duration::MAX);
-        let is_reopened = |other: usize| {
-            other != process
-                && self.member(other).log.is_some()
-                && (floor..came).contains(&trace.processes[other].started)
-        };
         let has_measured = |other: usize| {
             let holder = &trace.processes[other];
             let is_from_log = ids(holder.recovered.iter().flatten()).any(|found| found == *id);
             self.has_delivered(other, id, floor) && !is_from_log && holder.killed.is_none_or(|at| at > came)
         };
-        let others = || 0..trace.processes.len();
-        // No wall clock may hide a message from a log, so a log does not trust such an age.
-        let has_true_age = member.log.is_none() || !others().any(is_reopened) && others().any(has_measured);
+        let measurers: Vec<usize> = (0..trace.processes.len()).filter(|it| has_measured(*it)).collect();
+        let may_have_estimate = |other: usize| {
+            other != process
+                && self.member(other).log.is_some()
+                && trace.processes[other].started > published.began
+                && !measurers.iter().any(|measurer| trace.were_connected(other, *measurer, floor..came))
+        };
+        // guarantees.md: with a log, "live subscribers may get a message from long before the join, if no member that has measured the
+        // message's age is reachable".
+        let has_true_age =
+            member.log.is_none() || !measurers.is_empty() && !trace.living(floor..came).any(may_have_estimate);
         has_true_age
             && !trace.was_congested(published.at..floor)
             && !member.wants_history

@@ -131,6 +131,23 @@ fn duplicates_forgeries_disorder_and_silent_gaps_are_found() {
 }
 
 #[test]
+fn an_old_message_is_excused_only_for_a_log_whose_source_cannot_reach_the_measured_age() {
+    for (is_reachable, has_log, is_excused) in [(false, true, true), (true, true, false), (false, false, false)] {
+        let mut run = Run::correct();
+        let logged = Member { log: Some(Log::default()), ..Member::default() };
+        run.0.members.extend([logged.clone(), if has_log { logged } else { Member::default() }]);
+        for (member, started) in [(2, 20), (3, 90)] {
+            run.1.processes.push(Process { member, started: seconds(started), ..Process::default() });
+        }
+        run.1.processes[3].plain.push((seconds(91), message(0)));
+        for sample in &mut run.1.samples[20..] {
+            sample.components.insert(2, if is_reachable { 0 } else { 2 });
+        }
+        assert_eq!(super::model::Model::new(&run.0, &run.1, &run).is_before_floor(3, &id(0)), !is_excused);
+    }
+}
+
+#[test]
 fn a_subscriber_without_order_is_still_owed_each_message_once() {
     let violated = |numbers: &[u64]| {
         let mut run = Run::new(12, numbers.iter().copied().map(message));
