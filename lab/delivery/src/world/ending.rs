@@ -59,7 +59,8 @@ impl World<'_> {
         }
     }
 
-    /// logs.md, on a log that has lost its list: "Choose a member that knows of every removal."
+    /// logs.md, on a log that has lost its list: "Choose a member that knows of every removal", and "use a ticket that has the member's
+    /// address".
     fn supply_list(&mut self) {
         let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
         if !open(0).is_some_and(|(_, topic)| topic.lacks_access_list()) {
@@ -69,12 +70,15 @@ impl World<'_> {
         let lists = others.filter_map(|(node, topic)| {
             // A member that has never met the owner is not in its own list.
             let list = topic.access().ok().filter(|list| list.role(node.id()).is_some())?;
-            Some((list.version, node.id()))
+            Some((list.version, node.addr()))
         });
-        let source = lists.max().map_or(self.machines[0].key.public(), |(_, id)| id);
+        let source = lists.max_by_key(|(version, address)| (*version, address.id)).map(|(_, address)| address);
         self.kill(0);
-        self.machines[0].list_source = Some(source);
+        self.machines[0].list_source = Some(source.as_ref().map_or(self.machines[0].key.public(), |it| it.id));
         self.start(0);
+        if let Some(source) = source {
+            self.command(0, Command::Join(source));
+        }
     }
 
     /// Whether an author with a log has left for good, or come back under another key. The others wait for it in vain.
