@@ -17,7 +17,7 @@ install: PROFILE = source
 .PHONY: help demo test install wheel doc
 .PHONY: chat testnet demo-all demo-web
 .PHONY: lint test-all test-engine test-c test-python test-kotlin test-swift test-web test-windows
-.PHONY: simulate simulate-access sim netlab interop hearing deadlines fuzz mutants soak
+.PHONY: simulate sim netlab interop hearing deadlines fuzz mutants soak
 .PHONY: bench
 .PHONY: library jar web dist dist-check
 .PHONY: options header bindings
@@ -130,14 +130,10 @@ test-%: %/tools/test
 # This keeps the engine's assertions, and compiles no dependency again.
 SIMULATION = --config profile.dev.package.dtt-core.opt-level=2 --config profile.dev.package.dtt-lab-delivery.opt-level=2
 
-simulate: ## Whole nodes in virtual time, with faults by a seed, held against the delivery guarantees: SEEDS=0..1000
+simulate: ## Whole nodes in virtual time, with faults by a seed, held against the guarantees: SEEDS=0..1000 WITH=Managed
 	@tools/need cargo cc
 	@$(BUILD) $(SIMULATION) --package dtt-lab-delivery
-	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000)
-
-simulate-access: ## The same for managed topics, held against the guarantees of access: SEEDS=0..1000
-	@tools/need cargo cc
-	@DTT_SEED=$(or $(SEEDS),0..1000) $(CARGO) test --locked $(SIMULATION) --package dtt-lab-delivery --test service access::campaign
+	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000) $(if $(WITH),--with $(WITH))
 
 sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (an hour or more)
 	@tools/need cargo cc

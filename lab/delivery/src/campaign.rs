@@ -13,7 +13,7 @@ use std::{
 
 use dtt_core::simulation::RARE_PATHS;
 
-use crate::{faulty, scenario::Feature, trace::Harm};
+use crate::{faulty, program::ACCESS_PATHS, scenario::Feature, trace::Harm};
 
 /// Begins a line of a seed's output that goes on with a count and the name of a path.
 pub(crate) const REACHED: &str = "reached ";
@@ -74,7 +74,15 @@ struct Coverage(BTreeMap<String, u64>);
 
 impl Coverage {
     fn new() -> Self {
-        Self(RARE_PATHS.iter().chain(&faulty::LIES).chain(&Harm::NAMES).map(|path| (path.to_string(), 0)).collect())
+        Self(
+            RARE_PATHS
+                .iter()
+                .chain(&faulty::LIES)
+                .chain(&Harm::NAMES)
+                .chain(&ACCESS_PATHS)
+                .map(|path| (path.to_string(), 0))
+                .collect(),
+        )
     }
 
     fn add(&mut self, output: &str) {
@@ -112,6 +120,7 @@ mod tests {
             .iter()
             .chain(&faulty::LIES)
             .chain(&Harm::NAMES)
+            .chain(&ACCESS_PATHS)
             .for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
         assert_eq!(coverage.unreached(COVERING), RARE_PATHS[..1]);
         assert!(coverage.unreached(40).is_empty());

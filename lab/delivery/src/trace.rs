@@ -7,12 +7,12 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId};
+use dtt_core::{AccessList, EndpointId, ErrorKind, KeptHistory, MessageId, Ticket};
 
 pub(crate) use crate::outcome::Outcome;
 use crate::{
     machine::{Lookup, Traffic},
-    scenario::{Plan, Scenario},
+    scenario::{Invitation, Plan, Scenario},
     values::ValueTrace,
 };
 
@@ -33,6 +33,7 @@ pub(crate) struct Trace {
     pub(crate) lookups: Vec<Lookup>,
     pub(crate) incidents: Vec<Incident>,
     pub(crate) removal: Option<Removal>,
+    pub(crate) invitation: Option<(Invitation, Ticket)>,
     pub(crate) calls: Vec<Call>,
     pub(crate) listings: Vec<Listing>,
     pub(crate) values: ValueTrace,
@@ -211,6 +212,8 @@ pub(crate) struct Process {
     pub(crate) damage_at_start: u64,
     /// When its access list first had a removal, or it learned of its own.
     pub(crate) knows_removal: Option<Duration>,
+    /// The access lists that it has had, in their order.
+    pub(crate) lists: Vec<AccessList>,
     /// When it was last seen with a log that lacks its access list, and whether it had a neighbor at any such time.
     pub(crate) lacks_list_until: Option<Duration>,
     pub(crate) serves_without_list: bool,
@@ -224,8 +227,9 @@ pub(crate) struct Process {
     pub(crate) closed: Option<Duration>,
     /// When it was last paused, suspended or resumed.
     pub(crate) interrupted: Option<Duration>,
-    /// When each `NeighborUp` came. `joined` and the samples overlook a neighbor that goes at once.
+    /// When each `NeighborUp` came, and whom those events named. `joined` and the samples overlook a neighbor that goes at once.
     pub(crate) neighbor_ups: Vec<Duration>,
+    pub(crate) neighbors: BTreeSet<EndpointId>,
     /// When it first had a neighbor, and which one.
     pub(crate) joined: Option<Duration>,
     pub(crate) first_neighbor: Option<EndpointId>,
@@ -255,6 +259,7 @@ pub(crate) struct Answers {
     pub(crate) stored: Vec<Seen>,
     pub(crate) holders: Vec<(MessageId, Vec<EndpointId>)>,
     pub(crate) disk_bytes: usize,
+    pub(crate) list: Option<AccessList>,
 }
 
 #[derive(Debug, Clone)]

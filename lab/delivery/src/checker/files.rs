@@ -9,7 +9,7 @@ use super::{
     violation,
 };
 use crate::{
-    scenario::Feature,
+    scenario::{Conduct, Feature},
     trace::{Harm, Incident, Operation, OperationKind, Outcome, Seen},
 };
 
@@ -34,7 +34,11 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
 fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
     let (kind, error) = model.trace.processes[process].join_error.as_ref()?;
     let is_removed = *kind == ErrorKind::Refused && model.is_removed(process, Duration::MAX);
-    (!is_removed && !model.may_be_unusable(process, error)).then(|| format!("files: a join fails with \"{error}\""))
+    // guarantees.md has these three errors for a node that joins with an invitation.
+    let is_turned_away = model.member(process).conduct == Conduct::Guest
+        && matches!(kind, ErrorKind::Refused | ErrorKind::NotAMember | ErrorKind::Lost);
+    (!is_removed && !is_turned_away && !model.may_be_unusable(process, error))
+        .then(|| format!("files: a join fails with \"{error}\""))
 }
 
 /// guarantees.md, on damage that keeps the node from writing: "the side files stay when the log closes".

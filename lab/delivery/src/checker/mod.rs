@@ -1,6 +1,7 @@
 //! Holds a trace against the guarantees. Each rule comes from the manual, and `exemptions.rs` quotes it where a rule does not apply.
 
 mod accounting;
+mod admission;
 mod cost;
 mod exemptions;
 mod files;
@@ -38,6 +39,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     violations.extend(truth::check(model));
     violations.extend(progress::check_calls(model));
     violations.extend(files::check(model));
+    violations.extend(admission::check(model));
     violations.extend(removal::check(model));
     violations.extend(cost::check(model));
     violations.extend(service::check(model));

@@ -1,16 +1,17 @@
-//! The guarantees of `docs/reference/guarantees.md` that concern a removal. `tests/service/access` has a campaign for the others.
+//! The guarantees of `docs/reference/guarantees.md` that concern a removal.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
-use dtt_core::{KeptHistory, MessageId};
+use dtt_core::{EndpointId, KeptHistory, MessageId};
 
 use super::model::{Model, REACHABLE, ids};
-use crate::trace::{Removal, short};
+use crate::trace::{Removal, Seen, short};
 
 pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     let Some(removal) = &model.trace.removal else { return Vec::new() };
     let forgotten = (0..model.trace.processes.len()).filter_map(|process| forgotten(model, process));
-    forgotten.chain(leak(model, removal)).chain(wrong_count(model, removal)).collect()
+    let late = (0..model.trace.processes.len()).filter_map(|process| late_message(model, removal, process));
+    forgotten.chain(late).chain(leak(model, removal)).chain(wrong_count(model, removal)).collect()
 }
 
 fn forgotten(model: &Model<'_>, process: usize) -> Option<String> {
@@ -20,6 +21,41 @@ fn forgotten(model: &Model<'_>, process: usize) -> Option<String> {
     let has_forgotten = own.opened.is_some() && own.knows_removal != own.opened;
     (has_forgotten && !model.may_have_forgotten_removal(process))
         .then(|| format!("access 6: process {process} starts without the removal that process {earlier} knew of"))
+}
+
+/// A message that was published after a member had learned of the removal, and that has passed between the two, or is the removed one's.
+fn late_message(model: &Model<'_>, removal: &Removal, process: usize) -> Option<String> {
+    let own = &model.trace.processes[process];
+    own.plain.iter().find_map(|(at, seen)| {
+        let Seen::Message { id, from, .. } = seen else { return None };
+        let began = model.trace.published.get(id)?.began;
+        let problem = if own.member == removal.member {
+            let is_sent = *from != removal.key && has_known(model, *from, began..*at);
+            is_sent.then_some("access 3: a member that knows of the removal has sent the removed one")?
+        } else if own.knows_removal.is_none_or(|since| since >= began) {
+            return None;
+        } else if *from == removal.key {
+            "access 3: the removed member has sent"
+        } else if id.author == removal.key && is_after_manifest(model, removal, began) {
+            "access 5: no manifest can name"
+        } else {
+            return None;
+        };
+        Some(format!("{problem} {}: process {process}", short(id)))
+    })
+}
+
+/// Whether all processes that had a key during this time knew of the removal before it.
+fn has_known(model: &Model<'_>, key: EndpointId, time: Range<Duration>) -> bool {
+    let processes = model.trace.living(time.clone()).map(|it| &model.trace.processes[it]);
+    let mut senders = processes.filter(|it| it.id == Some(key)).peekable();
+    senders.peek().is_some() && senders.all(|it| it.knows_removal.is_some_and(|since| since < time.start))
+}
+
+/// guarantees.md: "Until the owner has collected, the removed member can publish to a keeper that has not yet heard of the removal".
+fn is_after_manifest(model: &Model<'_>, removal: &Removal, at: Duration) -> bool {
+    let has_collected = removal.report.as_ref().is_some_and(|(ended, report)| !report.is_pending && *ended < at);
+    (removal.history == KeptHistory::OwnerOnly || has_collected) && model.has_untouched_files(0)
 }
 
 fn leak(model: &Model<'_>, removal: &Removal) -> Option<String> {

@@ -3,17 +3,20 @@
 use std::time::Duration;
 
 use dtt_core::{EndpointId, ErrorKind, KeptHistory, Role, Topic};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Program;
 use crate::{
     machine::lock,
+    scenario::{Conduct, Invitation},
     trace::{Removal, Report},
     values::Occasion,
 };
 
 /// How long the owner waits for a removed writer's messages.
 const COLLECTING: Duration = Duration::from_secs(30);
+/// A long campaign has to reach each. A stranger's message is not among them, since it waits for a neighbor.
+pub(crate) const ACCESS_PATHS: [&str; 2] = ["reader_published", "guest_admitted"];
 
 impl Program {
     /// A full disk refuses the change.
@@ -47,6 +50,43 @@ impl Program {
         }
         if list.err().is_none_or(|error| error.kind() == ErrorKind::Refused) {
             lock(&self.trace).processes[self.process].knows_removal = Some(self.start.elapsed());
+        }
+    }
+
+    pub(super) async fn note_lists(&self, topic: &Topic) {
+        if self.member.conduct == Conduct::Guest {
+            self.network.count("guest_admitted");
+        }
+        let mut list = topic.access();
+        while let Ok(known) = list {
+            let version = known.version;
+            lock(&self.trace).processes[self.process].lists.push(known);
+            list = topic.access_after(version).await;
+        }
+    }
+
+    /// If a fault makes a call fail, the guests stay away.
+    pub(super) async fn invite(&self, topic: &Topic, invitation: Invitation) {
+        let lifetime = Duration::from_secs(if invitation == Invitation::Expired { 1 } else { 86_400 });
+        let Ok(ticket) = topic.invite(Role::Writer, lifetime).await else { return };
+        match invitation {
+            Invitation::Valid => {}
+            Invitation::Expired => sleep(2 * lifetime).await,
+            Invitation::Canceled => {
+                if topic.cancel_invitation(&ticket).await.is_err() {
+                    return;
+                }
+            }
+        }
+        lock(&self.trace).invitation = Some((invitation, ticket));
+    }
+
+    /// The message stays out of the trace, so the checker fails any member that delivers it.
+    pub(super) async fn publish_forbidden(&self, topic: &Topic, size: usize) {
+        let path = if self.member.conduct == Conduct::Stranger { "stranger_published" } else { "reader_published" };
+        // A stranger without neighbors would wait for one.
+        if timeout(Duration::from_secs(1), topic.post(vec![0; size])).await.is_ok_and(|posted| posted.is_ok()) {
+            self.network.count(path);
         }
     }
 

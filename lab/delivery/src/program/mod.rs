@@ -24,9 +24,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+pub(crate) use self::access::ACCESS_PATHS;
 use crate::{
-    machine::{Process, Status, lock},
-    scenario::{Member, SMALL_CACHE, Which, WritePlan},
+    machine::{Network, Process, Status, lock},
+    scenario::{Invitation, Member, SMALL_CACHE, Which, WritePlan},
     service::{Order, Service},
     trace::{self, Answers, Operation, OperationKind, Outcome, Published, Seen, Trace},
     values::Occasion,
@@ -51,6 +52,8 @@ pub(crate) enum Command {
     BackUp,
     /// Removes a member, which has this key.
     Remove(usize, EndpointId, KeptHistory),
+    Invite(Invitation),
+    PublishForbidden(usize),
     Confirm(usize, Which),
     Sync,
     OverlapSyncs(u32),
@@ -85,6 +88,8 @@ pub(crate) struct Program {
     /// The further topics, if it serves requests.
     pub(crate) others: Option<Vec<Ticket>>,
     pub(crate) start: Instant,
+    /// Counts the rare paths.
+    pub(crate) network: Arc<Network>,
     pub(crate) trace: Arc<Mutex<Trace>>,
     /// Dealing with a message and saving its cursor are one step, and no fault loses the cursor.
     pub(crate) cursor: Arc<Mutex<u64>>,
@@ -130,7 +135,8 @@ impl Program {
         let live = reads_live.then(|| topic.subscribe().with_gaps());
         let reading = async { tokio::join!(self.read(live), self.read_log(cursor), self.read_recovered(recovered)) };
         let watching = async { tokio::join!(self.watch(&topic, false), self.watch(&topic, true)) };
-        tokio::join!(self.note_join(&topic), noting_removal, self.admit_members(&topic), reading, watching, async {
+        let managing = async { tokio::join!(noting_removal, self.admit_members(&topic), self.note_lists(&topic)) };
+        tokio::join!(self.note_join(&topic), managing, reading, watching, async {
             tokio::select! {
                 biased;
                 () = self.obey(&node, &topic, commands) => {}
@@ -212,7 +218,8 @@ impl Program {
         while let Some(event) = events.next().await {
             let (now, process) = (self.start.elapsed(), &mut lock(&self.trace).processes[self.process]);
             process.plain.extend(self.seen(&event).map(|seen| (now, seen)));
-            if matches!(event, Event::NeighborUp(_)) {
+            if let Event::NeighborUp(peer) = event {
+                process.neighbors.insert(peer);
                 process.neighbor_ups.push(now);
             }
         }
@@ -253,6 +260,8 @@ impl Program {
                     self.note(OperationKind::Backup, began, Outcome::from(&result));
                 }
                 Command::Remove(member, key, history) => self.remove(topic, member, key, history).await,
+                Command::Invite(invitation) => self.invite(topic, invitation).await,
+                Command::PublishForbidden(size) => self.publish_forbidden(topic, size).await,
                 Command::Confirm(stores, which) => {
                     let message = match which {
                         Which::Last => last,
@@ -399,7 +408,7 @@ impl Program {
     }
 
     async fn answer(&self, topic: &Topic, messages: Vec<MessageId>) -> Answers {
-        let mut answers = Answers::default();
+        let mut answers = Answers { list: topic.access().ok(), ..Answers::default() };
         for id in messages {
             let holders = topic.holders(id).await.expect("the topic is open");
             answers.holders.push((id, holders.iter().map(|member| member.id).collect()));

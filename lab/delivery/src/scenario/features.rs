@@ -105,12 +105,21 @@ pub(crate) enum Feature {
     Replacement,
     Departure,
     FaultyMember,
+
+    // These count only on a managed topic.
+    /// A node that is not on the list has the ticket, and ignores every rule.
+    Stranger,
+    PublishingReader,
+    /// The removed writer ignores its removal. It counts only with `Removal`.
+    IgnoredRemoval,
+    /// Two nodes have the same invitation, which may have expired or been canceled.
+    Guests,
 }
 
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 66] = [
+const PERCENTAGES: [(Feature, u32); 70] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
@@ -177,6 +186,10 @@ const PERCENTAGES: [(Feature, u32); 66] = [
     (Together, 15),
     (OverlappingSyncs, 12),
     (Sensors, 2),
+    (Stranger, 30),
+    (PublishingReader, 30),
+    (IgnoredRemoval, 60),
+    (Guests, 30),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -207,6 +220,12 @@ impl Feature {
         if drawn.contains(&Removal) || drawn.contains(&LostList) {
             drawn.insert(Managed);
         }
+        if !drawn.contains(&Managed) {
+            drawn.retain(|feature| !feature.concerns_access());
+        }
+        if !drawn.contains(&Removal) {
+            drawn.remove(&IgnoredRemoval);
+        }
         if drawn.contains(&SmallTable) || drawn.contains(&Sensors) {
             drawn.insert(Values);
         }
@@ -220,8 +239,9 @@ impl Feature {
     fn excludes(self, other: Self) -> bool {
         match self {
             NoLogs => other.needs_log(),
-            // A managed topic refuses unsigned messages, and has a campaign of its own for members that break its rules.
+            // A managed topic refuses unsigned messages, and has features of its own for members that break its rules.
             Managed | Removal | LostList => matches!(other, Unsigned | FaultyMember),
+            Unsigned | FaultyMember => other.concerns_access(),
             // Each of these pairs takes minutes.
             Crowd | Sensors => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
@@ -233,7 +253,11 @@ impl Feature {
         let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue);
         let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal | Together);
         let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore);
-        is_option || is_use || is_fault || self.concerns_single_files()
+        is_option || is_use || is_fault || self.concerns_single_files() || self.concerns_access()
+    }
+
+    fn concerns_access(self) -> bool {
+        matches!(self, Stranger | PublishingReader | IgnoredRemoval | Guests)
     }
 
     pub(crate) fn concerns_single_files(self) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use dtt_core::KeptHistory;
 
-use super::{Feature, Log, Member, Step, Which, draft::Draft};
+use super::{Conduct, Feature, Log, Member, Step, Which, draft::Draft};
 
 /// The file that a fault hits. The world chooses among those that exist then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,7 +126,9 @@ fn stop(draft: &mut Draft, who: usize, closes: f64) {
 /// The owner removes a writer. Then another member restarts, perhaps after a fault, and meets nobody but the removed one.
 fn removal(draft: &mut Draft, faults: &[Feature]) {
     let log = draft.chance(0.6).then(Log::default);
-    let writer = draft.add(Member { log, starts_first: true, ..Member::default() });
+    let ignores_removal = draft.has(Feature::IgnoredRemoval);
+    let conduct = if ignores_removal { Conduct::IgnoresRemoval } else { Conduct::Correct };
+    let writer = draft.add(Member { log, conduct, starts_first: true, ..Member::default() });
     let witness = draft.anyone();
     let fault = (!faults.is_empty()).then(|| draft.pick(faults));
     draft.go_anywhere();
@@ -147,6 +149,9 @@ fn removal(draft: &mut Draft, faults: &[Feature]) {
     draft.after(&[0, 3000], [Step::Start(0), Step::Remove(writer, history)]);
     draft.publish(&[0, 3000], 0);
     draft.publish(&[5000, 25_000], witness);
+    if ignores_removal {
+        draft.publish(&[0], writer);
+    }
     draft.after(&[2000], [Step::Kill(writer), Step::Partition([writer, witness].into())]);
     match fault {
         Some(fault) => strike(draft, fault, witness),
@@ -157,6 +162,11 @@ fn removal(draft: &mut Draft, faults: &[Feature]) {
     }
     draft.after(&[0], [Step::Start(writer)]);
     draft.after(&[12_000], [Step::Partition(BTreeSet::new()), Step::Kill(writer), Step::Start(writer)]);
+    if ignores_removal {
+        for who in [writer, witness, 0, writer] {
+            draft.publish(&[500, 3000], who);
+        }
+    }
     draft.after(&[3000], [Step::Depart(writer)]);
     let newcomer = draft.add(Member { log: Some(Log::default()), ..Member::default() });
     draft.after(&[0], [Step::Start(newcomer)]);

@@ -1,5 +1,6 @@
 //! What a seed draws: the members, their limits, the workload and the faults.
 
+mod access;
 mod draft;
 mod faults;
 mod features;
@@ -54,6 +55,7 @@ impl Scenario {
         let mut draft = Draft::new(seed);
         workloads::add(&mut draft);
         files::add(&mut draft);
+        access::add(&mut draft);
         faults::add(&mut draft);
         draft.draw_settings();
         // Values come last, so that they change no other step or option of a scenario.
@@ -89,6 +91,7 @@ pub(crate) struct Member {
     pub(crate) predecessor: Option<usize>,
     /// What the owner of a managed topic grants it.
     pub(crate) role: Role,
+    pub(crate) conduct: Conduct,
     pub(crate) starts_first: bool,
     pub(crate) is_light: bool,
     pub(crate) skips: bool,
@@ -109,6 +112,26 @@ pub(crate) struct Member {
     pub(crate) is_faulty: bool,
 }
 
+/// How a member behaves on a managed topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Conduct {
+    Correct,
+    /// It keeps the rules too, and joins with the invitation. The owner grants it nothing.
+    Guest,
+    Stranger,
+    PublishingReader,
+    /// It keeps the rules until the owner removes it.
+    IgnoresRemoval,
+}
+
+/// What the guests get.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Invitation {
+    Valid,
+    Expired,
+    Canceled,
+}
+
 impl Default for Member {
     fn default() -> Self {
         Self {
@@ -116,6 +139,7 @@ impl Default for Member {
             keeps_key: false,
             predecessor: None,
             role: Role::Writer,
+            conduct: Conduct::Correct,
             starts_first: false,
             is_light: false,
             skips: false,
@@ -206,6 +230,12 @@ pub(crate) enum Step {
     RestoreBackup(usize),
     /// The owner removes this member.
     Remove(usize, KeptHistory),
+    /// The owner makes the guests' invitation.
+    Invite(Invitation),
+    /// A member without the right to publish posts a message of this size.
+    PublishForbidden(usize, usize),
+    /// The member is killed in the middle of a change to a file, after so many others.
+    CrashAfterWrites(usize, usize),
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -46,6 +46,7 @@ struct Machine {
     has_unopened_copy: bool,
     copies: Option<Backup>,
     has_departed: bool,
+    is_being_removed: bool,
     /// The member that an operator has named for the next start.
     list_source: Option<EndpointId>,
     running: Option<Running>,
@@ -82,6 +83,7 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
             log_paths: vec![(Duration::ZERO, "/log".into())],
             copies: None,
             has_departed: false,
+            is_being_removed: false,
             list_source: None,
             running: None,
             extension: None,

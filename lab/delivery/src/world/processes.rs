@@ -10,7 +10,7 @@ use crate::{
     faulty::Faulty,
     machine::{Network, Process, Status, lock},
     program::{Command, Program},
-    scenario::{Feature, WritePlan},
+    scenario::{Conduct, Feature, WritePlan},
     service::Order,
     trace,
 };
@@ -42,8 +42,25 @@ impl World<'_> {
             }
             None => {}
         }
-        if !self.machines[who].has_departed {
-            self.machines[who].running = Some(self.spawn(who, !self.scenario.members[who].only_publishes));
+        let member = &self.scenario.members[who];
+        let lacks_invitation = member.conduct == Conduct::Guest && lock(&self.trace).invitation.is_none();
+        if !self.machines[who].has_departed && !lacks_invitation {
+            self.machines[who].running = Some(self.spawn(who, !member.only_publishes));
+            self.break_rules(who);
+        }
+    }
+
+    /// Has a member's engine skip the checks that its conduct names.
+    pub(super) fn break_rules(&self, who: usize) {
+        let machine = &self.machines[who];
+        let ignored: &[&str] = match self.scenario.members[who].conduct {
+            Conduct::Stranger => &["role", "admission"],
+            Conduct::IgnoresRemoval if machine.is_being_removed => &["role", "admission"],
+            Conduct::PublishingReader => &["role"],
+            Conduct::Correct | Conduct::Guest | Conduct::IgnoresRemoval => &[],
+        };
+        if let Some(running) = &machine.running {
+            *lock(&running.process.ignored) = ignored;
         }
     }
 
@@ -63,7 +80,12 @@ impl World<'_> {
         self.machines[who].has_unopened_copy = false;
         let is_owner = who == 0 && self.scenario.has(Feature::Managed);
         let others = self.machines.iter().zip(&self.scenario.members).skip(1).filter(|_| is_owner);
-        let grants = others.map(|(machine, member)| (machine.key.public(), member.role)).collect();
+        let granted = others.filter(|(_, member)| !matches!(member.conduct, Conduct::Guest | Conduct::Stranger));
+        let grants = granted.map(|(machine, member)| (machine.key.public(), member.role)).collect();
+        let ticket = match &lock(&self.trace).invitation {
+            Some((_, invitation)) if self.scenario.members[who].conduct == Conduct::Guest => invitation.clone(),
+            _ => self.ticket.clone(),
+        };
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
@@ -77,7 +99,7 @@ impl World<'_> {
         processes.push(trace::Process {
             reads_live: subscribes && member.log.is_none_or(|log| !log.small_queue),
             reads_log: subscribes && member.log.is_some(),
-            is_faulty,
+            is_faulty: is_faulty || matches!(member.conduct, Conduct::Stranger | Conduct::PublishingReader),
             is_unsigned: member.begins_unsigned && is_first,
             has_list_source: machine.list_source.is_some(),
             member: who,
@@ -97,7 +119,8 @@ impl World<'_> {
             list_source: machine.list_source.take(),
             member,
             key,
-            ticket: self.ticket.clone(),
+            ticket,
+            network: self.network.clone(),
             others: self.others.clone(),
             start,
             trace: self.trace.clone(),
@@ -145,6 +168,7 @@ impl World<'_> {
             running.process.set_status(Status::Killed);
             let process = &mut lock(&self.trace).processes[running.number];
             process.killed = Some(self.network.start.elapsed());
+            lock(&self.machines[process.member].disk).crash = None;
             process.leaves_side_files = self.files_of_log(process.member).len() > 1;
         }
         self.killed.extend(running);

@@ -87,7 +87,15 @@ impl World<'_> {
             Step::BackUp(who) => self.command(who, Command::BackUp),
             Step::RestoreBackup(who) => self.restore_backup(who),
             Step::Remove(who, history) => {
-                self.command(0, Command::Remove(who, self.machines[who].key.public(), history))
+                self.machines[who].is_being_removed = true;
+                self.break_rules(who);
+                self.command(0, Command::Remove(who, self.machines[who].key.public(), history));
+            }
+            Step::Invite(invitation) => self.command(0, Command::Invite(invitation)),
+            Step::PublishForbidden(who, size) => self.command(who, Command::PublishForbidden(size)),
+            Step::CrashAfterWrites(who, writes) => {
+                let machine = &self.machines[who];
+                lock(&machine.disk).crash = machine.running.as_ref().map(|running| (writes, running.process.clone()));
             }
         }
     }

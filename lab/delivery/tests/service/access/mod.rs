@@ -1,8 +1,7 @@
 //! Managed topics.
 
-mod campaign;
+mod conflicts;
 mod history;
-mod model;
 mod names;
 pub(crate) mod scripted;
 mod storage;
