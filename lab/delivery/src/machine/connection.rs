@@ -39,7 +39,7 @@ use super::{
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// 100 Mbit/s.
 const PER_BYTE: Duration = Duration::from_nanos(80);
-/// Bytes that a stream sends in one turn on a slow link.
+/// Bytes that a stream sends in one turn on a slow link. QUIC puts small writes into one packet, so those of one instant share a turn.
 const TURN: usize = 4800;
 
 type SharedPipe = Arc<Mutex<Pipe>>;
@@ -229,7 +229,7 @@ impl End {
         let is_response = request.as_ref().is_some_and(|request| !Arc::ptr_eq(request, &pipe));
         let rewriter = lock(&self.own.socket.state).tamper.clone().map(|tamper| Rewriter::new(tamper, is_response));
         lock(&pipe).has_wrong_header = rewriter.as_ref().is_some_and(|it| it.place.has_wrong_header);
-        Box::new(Writer { half: self.half(pipe), has_ended: false, request, rewriter, next_turn: None })
+        Box::new(Writer { half: self.half(pipe), has_ended: false, request, rewriter, turn: None })
     }
 
     fn reader(&self, pipe: SharedPipe) -> RecvStream {
@@ -368,7 +368,15 @@ struct Writer {
     /// The direction of a control stream that has its request.
     request: Option<SharedPipe>,
     rewriter: Option<Rewriter>,
-    next_turn: Option<Pin<Box<Sleep>>>,
+    turn: Option<Turn>,
+}
+
+/// A stream's last turn on a slow link.
+#[derive(Debug)]
+struct Turn {
+    began: Instant,
+    bytes: usize,
+    passed: Pin<Box<Sleep>>,
 }
 
 impl Writer {
@@ -405,8 +413,12 @@ impl Writer {
 
 impl Sink for Writer {
     fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize, WriteError>> {
-        if let Some(turn) = &mut self.next_turn {
-            ready!(turn.as_mut().poll(cx));
+        let began = Instant::now();
+        let mut used = 0;
+        match &mut self.turn {
+            Some(turn) if turn.began == began && turn.bytes < TURN => used = turn.bytes,
+            Some(turn) => ready!(turn.passed.as_mut().poll(cx)),
+            None => {}
         }
         let Half { end, pipe: shared } = &self.half;
         let mut pipe = lock(shared);
@@ -418,9 +430,9 @@ impl Sink for Writer {
             () => drop(pipe),
         }
         let (own, peer) = (&end.own.socket, &end.peer.socket);
-        if let Some(passed) = own.network.occupy(own.machine, peer.machine, taken.min(TURN)) {
-            taken = taken.min(TURN);
-            self.next_turn = Some(Box::pin(sleep_until(passed)));
+        if let Some(passed) = own.network.occupy(own.machine, peer.machine, taken.min(TURN - used)) {
+            taken = taken.min(TURN - used);
+            self.turn = Some(Turn { began, bytes: used + taken, passed: Box::pin(sleep_until(passed)) });
         }
         self.send(&bytes[..taken]);
         Poll::Ready(Ok(taken))
