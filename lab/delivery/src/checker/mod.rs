@@ -52,11 +52,12 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
 /// Checks each event that a subscriber gets in its present process, and then what it lacks.
 fn follow(model: &Model<'_>, subscriber: &mut Subscriber, violations: &mut Vec<String>) {
     let process = &model.trace.processes[subscriber.process];
-    for (at, seen) in if subscriber.has_cursor { &process.cursor } else { &process.plain } {
+    let events = if subscriber.has_cursor { &process.cursor } else { &process.plain };
+    for (place, (at, seen)) in events.iter().enumerate() {
         let found = order::check(model, subscriber, *at, seen);
         let found = found.or_else(|| accounting::check_event(model, subscriber, *at, seen));
         violations.extend(found.map(|it| format!("{it}: {subscriber} at {at:.3?}")));
-        subscriber.note(model, *at, seen);
+        subscriber.note(model, *at, seen, &events[place + 1..]);
     }
     let checks = [accounting::check_losses, progress::check_subscriber, invariance::check];
     let found = checks.iter().filter_map(|check| check(model, subscriber));

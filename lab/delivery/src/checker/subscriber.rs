@@ -24,7 +24,8 @@ impl Subscriber {
         Self { process, has_cursor, ..Self::default() }
     }
 
-    pub(super) fn note(&mut self, model: &Model<'_>, at: Duration, seen: &Seen) {
+    /// `later`: the events of its present process that follow this one.
+    pub(super) fn note(&mut self, model: &Model<'_>, at: Duration, seen: &Seen, later: &[(Duration, Seen)]) {
         match seen {
             Seen::Message { id, .. } => {
                 if self.sessions.get(&id.author).is_none_or(|(last, ..)| id.session > *last) {
@@ -36,7 +37,7 @@ impl Subscriber {
             Seen::Lagged
                 if self.has_cursor
                     && (model.may_have_unknown_cursor(self.process, at) || model.may_have_lost_index(self.process))
-                    && self.starts_over(model) =>
+                    && self.starts_over(model, later) =>
             {
                 *self = Self { lagged: Some(at), ..Self::new(self.process, true) };
             }
@@ -47,14 +48,15 @@ impl Subscriber {
 
     /// `Lagged` at the start of a process means an unknown cursor or a lost side file. Only after the former does a subscriber hear again of
     /// messages that it has had, and then before the next process that begins with such a `Lagged`.
-    fn starts_over(&self, model: &Model<'_>) -> bool {
+    fn starts_over(&self, model: &Model<'_>, later: &[(Duration, Seen)]) -> bool {
         let begins_anew = |process: usize| {
             let first = model.trace.processes[process].cursor.first();
             matches!(first, Some((at, Seen::Lagged)) if model.may_have_unknown_cursor(process, *at))
         };
-        let processes = model.processes_of(model.trace.processes[self.process].member).filter(|it| *it >= self.process);
-        let processes = processes.take_while(|process| *process == self.process || !begins_anew(*process));
-        processes.flat_map(|process| &model.trace.processes[process].cursor).any(|(_, seen)| match seen {
+        let processes = model.processes_of(model.trace.processes[self.process].member).filter(|it| *it > self.process);
+        let processes = processes.take_while(|process| !begins_anew(*process));
+        let mut events = later.iter().chain(processes.flat_map(|process| &model.trace.processes[process].cursor));
+        events.any(|(_, seen)| match seen {
             Seen::Message { id, .. } => self.got.contains_key(id),
             Seen::Gap { author, session, numbers } => {
                 self.numbers(&MessageId::new(*author, *session, 0)).any(|number| numbers.contains(&number))
