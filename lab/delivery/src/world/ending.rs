@@ -7,8 +7,9 @@ use rand::seq::IteratorRandom;
 use tokio::time::Instant;
 
 use super::{CONVERGENCE, DISCOVERY, SAMPLE_INTERVAL, World};
-use crate::{machine::lock, program::Command, scenario::Step};
+use crate::{machine::lock, program::Command, scenario::Step, trace::Seen};
 
+/// How long a swarm may stay split or busy after its last message. A slow link takes its time for a flood of them.
 const MAX_HEALING: Duration = Duration::from_secs(300);
 
 impl World<'_> {
@@ -37,7 +38,7 @@ impl World<'_> {
                 continue;
             }
             connected_since = Instant::now();
-            if healed.elapsed() > MAX_HEALING {
+            if healed.max(self.last_delivery()).elapsed() > MAX_HEALING {
                 return lock(&self.trace).errors.push(format!("the swarm stays split or busy: {components:?}"));
             }
             if helped.elapsed() > DISCOVERY {
@@ -57,6 +58,14 @@ impl World<'_> {
                 }
             }
         }
+    }
+
+    /// When a subscriber last got a message.
+    fn last_delivery(&self) -> Instant {
+        let trace = lock(&self.trace);
+        let events = trace.processes.iter().flat_map(|process| process.plain.iter().chain(&process.cursor));
+        let deliveries = events.filter(|(_, seen)| matches!(seen, Seen::Message { .. }));
+        self.network.start + deliveries.map(|(at, _)| *at).max().unwrap_or_default()
     }
 
     /// logs.md, on a log that has lost its list: "Choose a member that knows of every removal", and "use a ticket that has the member's
