@@ -88,6 +88,7 @@ pub(crate) struct Program {
     /// The further topics, if it serves requests.
     pub(crate) others: Option<Vec<Ticket>>,
     pub(crate) start: Instant,
+    pub(crate) host: Arc<Process>,
     /// Counts the rare paths.
     pub(crate) network: Arc<Network>,
     pub(crate) trace: Arc<Mutex<Trace>>,
@@ -360,6 +361,10 @@ impl Program {
     }
 
     fn note(&self, kind: OperationKind, began: Duration, outcome: Outcome) {
+        // A process that is killed in the middle of a write runs on until it next waits, and no program would see that.
+        if self.host.status() == Status::Killed {
+            return;
+        }
         let time = began..self.start.elapsed();
         lock(&self.trace).operations.push(Operation { process: self.process, kind, time, outcome });
     }

@@ -120,6 +120,7 @@ impl World<'_> {
             member,
             key,
             ticket,
+            host: process.clone(),
             network: self.network.clone(),
             others: self.others.clone(),
             start,
