@@ -13,7 +13,7 @@ pub(in crate::access) struct InLog(pub(in crate::access) Arc<Log>);
 
 impl fmt::Display for InLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.path().display().fmt(f)
+        write!(f, "{} (log.path)", self.0.path().display())
     }
 }
 
