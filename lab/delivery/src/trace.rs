@@ -126,6 +126,14 @@ pub(crate) struct Report {
     pub(crate) is_pending: bool,
 }
 
+/// Fields of an [`AccessList`], which a test cannot construct.
+#[derive(Debug, Default)]
+pub(crate) struct List {
+    pub(crate) version: u64,
+    pub(crate) members: Vec<EndpointId>,
+    pub(crate) removed: Vec<EndpointId>,
+}
+
 /// A call that has returned.
 #[derive(Debug)]
 pub(crate) struct Operation {
@@ -213,7 +221,7 @@ pub(crate) struct Process {
     /// When its access list first had a removal, or it learned of its own.
     pub(crate) knows_removal: Option<Duration>,
     /// The access lists that it has had, in their order.
-    pub(crate) lists: Vec<AccessList>,
+    pub(crate) lists: Vec<List>,
     /// When it was last seen with a log that lacks its access list, and whether it had a neighbor at any such time.
     pub(crate) lacks_list_until: Option<Duration>,
     pub(crate) serves_without_list: bool,

@@ -26,7 +26,7 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
 fn stranger_admitted(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
     let is_admitted = |stranger: &EndpointId| {
-        own.neighbors.contains(stranger) || own.lists.iter().any(|list| list.role(*stranger).is_some())
+        own.neighbors.contains(stranger) || own.lists.iter().any(|list| list.members.contains(stranger))
     };
     let keeps_rules = !matches!(model.member(process).conduct, Conduct::Stranger | Conduct::IgnoresRemoval);
     (keeps_rules && model.keys_of(Conduct::Stranger).iter().any(is_admitted))
@@ -80,7 +80,7 @@ fn invitation_reused(model: &Model<'_>, process: usize) -> Option<String> {
     };
     let guests = model.keys_of(Conduct::Guest);
     let lists = model.trace.processes[process].lists.iter();
-    let admitted = lists.map(|list| guests.iter().filter(|guest| list.role(**guest).is_some()).count()).max()?;
+    let admitted = lists.map(|list| guests.iter().filter(|guest| list.members.contains(guest)).count()).max()?;
     (admitted > most).then(|| format!("access 8: the invitation is {invitation:?}, and admits {admitted} keys"))
 }
 

@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
-use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey};
+use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey, Ticket};
 
 use crate::{
     disks::{Audit, Contents, Table},
-    scenario::{Log, Member, Scenario},
+    scenario::{Conduct, Invitation, Log, Member, Scenario},
     trace::{
-        Answers, Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen, Trace,
+        Answers, Harm, Incident, List, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen,
+        Trace,
     },
 };
 
@@ -386,12 +387,54 @@ fn a_removal_is_enforced_and_remembered() {
         })
     };
     assert_eq!(removing(1, 0, 11).violated(), NONE);
-    assert_eq!(removing(1, 0, 9).violated(), ["access 4"]);
+    assert_eq!(removing(1, 0, 9).violated(), ["access 3", "access 4"]);
+    let kinds = |history| {
+        let mut run = removing(0, 1, 9);
+        run.1.removal.as_mut().unwrap().history = history;
+        for (_, seen) in &mut run.1.processes[1].plain {
+            if let Seen::Message { from, .. } = seen {
+                *from = key(2);
+            }
+        }
+        run.violated()
+    };
+    assert_eq!(removing(0, 1, 9).violated(), ["access 3"]);
+    assert_eq!(kinds(KeptHistory::OwnerOnly), ["access 5"]);
+    assert_eq!(kinds(KeptHistory::Reachable), NONE, "the owner has not collected");
     let restarted = |knows_removal| removing(2, 1, 20).restarting(Process { knows_removal, ..Process::default() });
     assert_eq!(restarted(Some(seconds(50))).violated(), NONE);
     assert_eq!(restarted(Some(seconds(51))).violated(), ["access 6"]);
     assert_eq!(restarted(None).with_incident(40, Harm::SideFileGone, None).violated(), ["access 6"]);
     assert_eq!(restarted(None).with_incident(40, Harm::Replaced, None).violated(), NONE);
+}
+
+#[test]
+fn a_stranger_gets_no_message_and_is_no_neighbor() {
+    let with_stranger = |mut run: Run| {
+        run.0.members[1].conduct = Conduct::Stranger;
+        run.1.processes[1].is_faulty = true;
+        run.violated()
+    };
+    assert_eq!(with_stranger(Run::new(12, [])), NONE);
+    assert_eq!(with_stranger(Run::correct()), ["access 1"]);
+    let admitted = Run::new(12, []).with(|trace| trace.processes[0].neighbors = [key(1)].into());
+    assert_eq!(with_stranger(admitted), ["access 1"]);
+}
+
+#[test]
+fn lists_that_go_back_or_admit_a_guest_without_an_invitation_are_found() {
+    let violated = |invitation, versions: [u64; 2]| {
+        let mut run = Run::correct();
+        run.0.members[1].conduct = Conduct::Guest;
+        run.1.invitation = Some((invitation, Ticket::random()));
+        let list = |version| List { version, members: vec![key(1)], ..List::default() };
+        run.1.processes[0].lists = versions.map(list).into();
+        run.violated()
+    };
+    assert_eq!(violated(Invitation::Valid, [1, 2]), NONE);
+    assert_eq!(violated(Invitation::Valid, [2, 1]), ["access 6"]);
+    assert_eq!(violated(Invitation::Expired, [1, 2]), ["access 8"]);
+    assert_eq!(violated(Invitation::Canceled, [1, 2]), ["access 8"]);
 }
 
 /// The author has gone, and the only holder delivers the message at 12 s. A member with a log joins at 50 s.

@@ -9,7 +9,7 @@ use super::Program;
 use crate::{
     machine::lock,
     scenario::{Conduct, Invitation},
-    trace::{Removal, Report},
+    trace::{List, Removal, Report},
     values::Occasion,
 };
 
@@ -60,7 +60,8 @@ impl Program {
         let mut list = topic.access();
         while let Ok(known) = list {
             let version = known.version;
-            lock(&self.trace).processes[self.process].lists.push(known);
+            let members = known.members.iter().map(|(key, _)| *key).collect();
+            lock(&self.trace).processes[self.process].lists.push(List { version, members, removed: known.removed });
             list = topic.access_after(version).await;
         }
     }
