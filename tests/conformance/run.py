@@ -19,6 +19,9 @@ from scenarios import SCENARIOS, Refused, Scenario, World
 #: Seconds that a scenario may take. It needs a few.
 LIMIT = 600
 
+#: Seconds that a driver gets to stop its own children and end, after a scenario has failed.
+GRACE = 10
+
 #: Logs are inside the checkout, since the Swift driver may see nothing else.
 WORK = Path(__file__).resolve().parents[2] / "target/conformance"
 
@@ -81,10 +84,11 @@ async def run(scenarios: list[Scenario], command: list[str], is_page: bool) -> b
     finally:
         if process.returncode is None:
             driver.end()
+            await asyncio.wait([relaying], timeout=GRACE)
             with contextlib.suppress(ProcessLookupError):
                 process.kill()
-            await process.wait()
-        await relaying
+        # The children of a killed driver may hold its error output open forever.
+        await asyncio.wait([relaying], timeout=GRACE)
 
 
 def main() -> int:
