@@ -243,7 +243,7 @@ impl Node {
 
     /// The node's id with the addresses at which it can be reached, as far as it knows them. A relay's URL has no token.
     pub fn addr(&self) -> EndpointAddr {
-        EndpointAddr::from_parts(self.id(), self.inner.endpoint.addr().addrs.into_iter().map(without_token))
+        EndpointAddr::from_parts(self.id(), self.inner.endpoint.expected_addr().addrs.into_iter().map(without_token))
     }
 
     /// How the node reaches a peer, such as a neighbor. `None` if it has no connection to it.
