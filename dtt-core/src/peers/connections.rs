@@ -141,7 +141,9 @@ impl Connections {
                     && *since > established.since
                     && *active_at >= established.active_at + timers::REPLACED_DRAIN_TIME
             };
-            let replaced = !connection.is_client() && accepted.iter().any(replaces);
+            // A request or a watch may be silent for long, and stays on the connection where it began.
+            let is_drained = !usage.has_streams(&connection);
+            let replaced = !connection.is_client() && is_drained && accepted.iter().any(replaces);
             if replaced || established.is_unused() {
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), replaced, "unused connection closed");
                 connection.close(0, UNUSED);

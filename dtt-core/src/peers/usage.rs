@@ -1,7 +1,7 @@
 //! Which peers a node is using, as neighbors on any topic or for requests.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, hash_map::Entry},
     pin::pin,
     sync::{Arc, Mutex, MutexGuard},
 };
@@ -10,7 +10,7 @@ use iroh::EndpointId;
 use tokio::sync::Notify;
 
 use super::timers;
-use crate::base::{sync::Unpoisoned, time::Instant};
+use crate::base::{connection::Connection, sync::Unpoisoned, time::Instant};
 
 /// Shared by the topics of a node. It counts for each peer how many topics have it as a neighbor.
 #[derive(Debug, Clone, Default)]
@@ -21,6 +21,8 @@ struct Inner {
     topics: Mutex<HashMap<EndpointId, usize>>,
     /// The open requests to and from each peer, and when the last one ended.
     requests: Mutex<HashMap<EndpointId, (usize, Instant)>>,
+    /// The number of open control streams on each connection that has any, by the connection's id.
+    streams: Mutex<HashMap<usize, usize>>,
     /// Notified when a peer is no neighbor on any topic any more.
     gone: Notify,
 }
@@ -46,6 +48,21 @@ impl Drop for OpenRequest {
     }
 }
 
+/// A control stream, at either of its ends.
+#[derive(Debug)]
+pub(super) struct OpenStream(PeerUsage, usize);
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        if let Entry::Occupied(mut count) = self.0.0.streams.lock().unpoisoned().entry(self.1) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+}
+
 fn is_recent((open, ended): &(usize, Instant)) -> bool {
     *open > 0 || ended.elapsed() < timers::REQUEST_LINGER
 }
@@ -59,6 +76,16 @@ impl PeerUsage {
         }
         requests.entry(peer).or_insert((0, Instant::now())).0 += 1;
         OpenRequest(self.clone(), peer)
+    }
+
+    /// Counts a control stream on this connection while the guard lives.
+    pub(super) fn stream(&self, connection: &Connection) -> OpenStream {
+        *self.0.streams.lock().unpoisoned().entry(connection.id()).or_default() += 1;
+        OpenStream(self.clone(), connection.id())
+    }
+
+    pub(super) fn has_streams(&self, connection: &Connection) -> bool {
+        self.0.streams.lock().unpoisoned().contains_key(&connection.id())
     }
 
     /// Whether the connection to a peer is needed.

@@ -30,6 +30,7 @@ use crate::{
         nat_traversal::tunneling,
         stream_auth::StreamAuth,
         timers,
+        usage::OpenStream,
     },
 };
 
@@ -67,7 +68,15 @@ impl Control {
         let connection = self.connect(peer, R::POLICY).await.inspect_err(log)?;
         let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
         let follow_up = follow_up.map(|queue| (send, queue));
-        let exchange = Exchange { peers: self.peers.clone(), peer, policy: R::POLICY, frames, follow_up, count: 0 };
+        let exchange = Exchange {
+            peers: self.peers.clone(),
+            peer,
+            policy: R::POLICY,
+            frames,
+            follow_up,
+            count: 0,
+            _open_stream: self.peers.usage().stream(&connection),
+        };
         Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
     }
 
@@ -126,6 +135,7 @@ struct Exchange {
     /// Dropping it finishes the stream.
     follow_up: Option<(SendStream, FollowUpQueue)>,
     count: usize,
+    _open_stream: OpenStream,
 }
 
 impl Exchange {

@@ -53,7 +53,9 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, establis
         established.confirm();
         let Ok(permit) = unproven.clone().acquire_owned().await else { return };
         let responder = responder.clone();
+        let open_stream = responder.peers.usage().stream(connection);
         task::spawn(async move {
+            let _open_stream = open_stream;
             let mut send = Some(send);
             if let Err(error) = responder.respond(&mut send, receive, permit).await {
                 tracing::debug!(target: "dtt::node", %error, "a control request was not served");

@@ -1,12 +1,13 @@
 //! The peer table: one dial sequence for a peer, whoever names it.
 
 use std::{
+    future::poll_fn,
     io,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use dtt_core::{EndpointId, Ticket, generate_secret_key};
+use dtt_core::{EndpointId, Ticket, generate_secret_key, simulation::Host};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -168,5 +169,23 @@ fn messages_of_a_restarted_author_do_not_wait_for_its_old_connections() {
             author.kill();
             std::mem::forget(author);
         }
+    });
+}
+
+/// A direct dial and a dial through a tunnel may both succeed.
+#[test]
+fn a_newer_connection_does_not_end_a_request_on_an_older_one() {
+    simulate(async |mut world| {
+        let [server, client] = world.swarm().await;
+        server.echo(seconds(40.0));
+        let slow = client.ask(server.id(), vec![1]);
+        sleep(seconds(1.0)).await;
+        let newer = client.peer.process.connect(server.id()).await.unwrap();
+        for _ in 0..30 {
+            let (mut send, _receive) = newer.open_bi().await.unwrap();
+            poll_fn(|cx| send.poll_write(cx, &[0])).await.unwrap();
+            sleep(seconds(1.0)).await;
+        }
+        assert_eq!(slow.await.unwrap(), [1]);
     });
 }
