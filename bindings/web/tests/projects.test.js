@@ -74,6 +74,28 @@ test("release 5's program runs with the Vite settings that its manual asked for"
   await server.close();
 });
 
+test("release 6's program runs, and so do its fragments about a stored key and a watch", async () => {
+  const [whole, withKey, watching] = [1, 2, 3].map((number) =>
+    read(`tests/released/7d65a64c/browser/docs_languages_browser_${number}.js`)
+      .replace('60_000', PATIENCE)
+      .replace("relays: [location.origin], gateway: '/dht'", `...${JSON.stringify(services.options)}`),
+  );
+  const fragments = `import { Node, SecretKey, Ticket } from 'dtt-web';
+    const storedKey = async () => SecretKey.generate();
+    ${withKey}
+    await topic.joined({ timeout: ${PATIENCE} });
+    await topic.set('kitchen/greeting', 'hello');
+    const row = () => ({ set textContent(text) { topic.broadcast(text); } });
+    ${watching}`;
+  const server = await (await createServer({ root, logLevel: 'error', server: { host: '127.0.0.1' } })).listen();
+  for (const [name, text] of Object.entries({ whole, fragments })) {
+    write(`${name}.js`, text);
+    write(`${name}.html`, `<script type="module" src="${name}.js"></script>`);
+    await greets(`${server.resolvedUrls.local[0]}${name}.html`);
+  }
+  await server.close();
+});
+
 test('Next.js renders a page on the server, and runs it in the browser', async () => {
   await run('NODE_ENV=production next build');
   const port = await around.freePort();
