@@ -207,7 +207,7 @@ public final class Node: Sendable {
         try await native { [raw] in try await raw.close(cancel: $0) }
     }
 
-    /// Closes in the background, and never waits: see ``close()``.
+    /// Closes in the background, and never waits: see `close()`.
     public func closeInBackground() {
         raw.beginClose()
     }

@@ -6,14 +6,14 @@ import DttGenerated
 // over all events needs a `default`, since there are more of them.
 
 extension Node {
-    /// Old: see ``close()-(async)``.
+    /// Old: see `close()`.
     public func shutdown() async throws { try await close() }
     /// Old: see ``closeInBackground()``.
     public func close() { closeInBackground() }
 }
 
 extension Topic {
-    /// Old: see ``close()-(async)``.
+    /// Old: see `close()`.
     public func leave() async throws { try await close() }
     /// Old: see ``closeInBackground()``.
     public func close() { closeInBackground() }

@@ -12,7 +12,7 @@ public final class Topic: Sendable {
     public let id: TopicId
     /// The version of the protocol that the topic speaks: `v2` for a private topic.
     public let `protocol`: ProtocolVersion
-    /// The most bytes that ``broadcast(_:)-(Data)`` takes: `maxPayload` of ``DeliveryConfig``, which is 1,048,576 by
+    /// The most bytes that `broadcast(_:)` takes: `maxPayload` of ``DeliveryConfig``, which is 1,048,576 by
     /// default. On a topic of protocol version 1 it is what one gossip message carries, 4,057 by default.
     public let maxMessageSize: Int
 
@@ -126,7 +126,7 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.broadcast(content: content, cancel: $0) }
     }
 
-    /// Like ``broadcast(_:)-(Data)``, and returns the message's id. Throws `invalidArgument` on a topic of protocol version 1.
+    /// Like `broadcast(_:)`, and returns the message's id. Throws `invalidArgument` on a topic of protocol version 1.
     public func post(_ content: Data) async throws -> MessageId {
         try await native { [raw] in try await raw.post(content: content, cancel: $0) }
     }
@@ -153,7 +153,7 @@ public final class Topic: Sendable {
     }
 
     /// Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and
-    /// 4,057 on a topic of protocol version 1. Otherwise like ``broadcast(_:)-(Data)``.
+    /// 4,057 on a topic of protocol version 1. Otherwise like `broadcast(_:)`.
     public func broadcastNeighbors(_ content: Data) async throws {
         try await native { [raw] in try await raw.broadcastNeighbors(content: content, cancel: $0) }
     }
@@ -428,7 +428,7 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.close(cancel: $0) }
     }
 
-    /// Closes in the background, and never waits: see ``close()``.
+    /// Closes in the background, and never waits: see `close()`.
     public func closeInBackground() {
         raw.beginClose()
     }
