@@ -419,9 +419,9 @@ func WithDeliveryRecent(value time.Duration) TopicOption {
 	return setting{"delivery.recent", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDeliveryPublishOnly sets the option `delivery.publish_only`. Whether this member only publishes, like a
-// short-lived job. It then confirms no messages of others, and its log does not count as a store for them. Default:
-// false.
+// WithDeliveryPublishOnly sets the option `delivery.publish_only`. Whether this member is a leaf, such as a sensor or a
+// short-lived job. A leaf gets no messages of others until it subscribes or reads its log. It confirms no messages, and
+// is no keeper even if it has a log. Default: false.
 func WithDeliveryPublishOnly(value bool) TopicOption {
 	return setting{"delivery.publish_only", strconv.FormatBool(value)}.ofTopic()
 }

@@ -172,8 +172,8 @@ export interface DeliveryOptions {
    */
   recent?: Duration;
   /**
-   * Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its log
-   * does not count as a store for them. Default: false.
+   * Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until it
+   * subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default: false.
    */
   publishOnly?: boolean;
   /**
