@@ -87,6 +87,8 @@ pub(crate) const PAYLOAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const MAX_PAYLOAD_POLL_DELAY: Duration = Duration::from_secs(1);
 /// A piece is late if it takes so much longer than twice the time of the last one.
 pub(crate) const PIECE_GRACE: Duration = Duration::from_millis(500);
+/// Each further request for a late piece may take so many times as long as the one before it.
+pub(crate) const LATE_PIECE_FACTOR: u32 = 4;
 /// A member that takes longer for a piece does not make others count as fast.
 pub(crate) const MAX_PIECE_TIME: Duration = Duration::from_secs(4);
 /// How long a member is left alone after its answer has ended.

@@ -2,7 +2,7 @@
 //!
 //! Each peer advertises its pieces and is asked for a few at a time, rarest first. The search starts at the first advertised piece, which
 //! differs for each client, so the author uploads most pieces once and the members exchange them. Overdue pieces are requested from another
-//! peer, so a slow one cannot delay completion.
+//! peer, so a slow one cannot delay completion. On a congested link every piece is overdue, so repeated requests for a piece back off.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     base::{
+        backoff::Backoff,
         ids::PeerId,
         sync::Unpoisoned,
         time::{Instant, sleep},
@@ -49,9 +50,11 @@ pub(super) struct Fetching<'a, N, A> {
 
 /// State shared by the concurrent requests.
 struct Plan {
-    /// For each piece: how many offer it, and who was asked for it last, and when.
+    /// For each piece: how many offer it, and the last request for it.
     offers: Vec<u32>,
-    requested: Vec<Option<(PeerId, Instant)>>,
+    requested: Vec<Option<PieceRequest>>,
+    /// How many of these offers are only presumed.
+    presumed_offers: u32,
     /// When the last piece came, and how long it took.
     last_piece: Instant,
     took: Duration,
@@ -60,6 +63,14 @@ struct Plan {
     backoffs: HashMap<PeerId, Instant>,
     /// Peers whose response ended before the payload was complete.
     lacking: HashSet<PeerId>,
+}
+
+#[derive(Clone, Copy)]
+struct PieceRequest {
+    peer: PeerId,
+    at: Instant,
+    /// How many requests for the piece were late before this one.
+    late_before: u32,
 }
 
 /// The pieces that one response has advertised.
@@ -87,9 +98,11 @@ impl Plan {
         let is_lacking = |number: &usize| offers.pieces[*number] == Offer::Has && parts.pieces[*number].is_none();
         let mut lacking = (0..count).map(|index| (next + index) % count).filter(is_lacking);
         let is_new = |number: &usize| self.requested[*number].is_none();
+        let first_timeout = self.took * 2 + timers::PIECE_GRACE;
+        let timeouts = Backoff::exponential(first_timeout, timers::LATE_PIECE_FACTOR, timers::PIECE_TIMEOUT);
         let is_late = |number: &usize| {
             self.requested[*number]
-                .is_some_and(|(other, at)| other != peer && at.elapsed() > self.took * 2 + timers::PIECE_GRACE)
+                .is_some_and(|last| last.peer != peer && last.at.elapsed() > timeouts.delay(last.late_before))
         };
         let rarest = lacking.clone().filter(is_new).min_by_key(|number| self.offers[*number]);
         rarest.or_else(|| lacking.find(is_late))
@@ -107,6 +120,7 @@ where
         let plan = Plan {
             offers: vec![0; pieces],
             requested: vec![None; pieces],
+            presumed_offers: 0,
             last_piece: Instant::now(),
             took: timers::PIECE_GRACE,
             has_one_source: providers().neighbors.len() == 1,
@@ -177,8 +191,7 @@ where
         let author_lacks = providers.is_own || providers.author.is_some_and(|author| plan.lacking.contains(&author));
         let may_come = !providers.author_left && !author_lacks;
         let mut offers = plan.offers.iter().zip(&parts.pieces);
-        // The pieces of a small payload are asked for before they are offered.
-        if plan.offers.len() > PIPELINE_DEPTH && offers.any(|(offers, piece)| *offers > 0 && piece.is_none()) {
+        if offers.any(|(offers, piece)| *offers > plan.presumed_offers && piece.is_none()) {
             Availability::Offered
         } else if may_come && busy.iter().any(|(_, begin)| begin.elapsed() > timers::PEER_FETCHING_AFTER) {
             Availability::PeerFetching
@@ -210,7 +223,10 @@ where
     async fn get_from(&self, peer: PeerId) -> PeerId {
         let pieces = vec![Offer::None; self.payload.payload.pieces() as usize];
         let mut offers = Offers { pieces, next: None };
-        let pause = match self.download(peer, &mut offers).await {
+        let is_presumed = self.presumes_offers();
+        self.plan().presumed_offers += u32::from(is_presumed);
+        let needs_no_offers = is_presumed || self.is_only_source(peer);
+        let pause = match self.download(peer, &mut offers, needs_no_offers).await {
             Ok(()) => timers::FETCH_BACKOFF,
             Err(Violation(reason)) => {
                 let peer = iroh::EndpointId::from_bytes(&peer)
@@ -221,9 +237,10 @@ where
             }
         };
         let mut plan = self.plan();
+        plan.presumed_offers -= u32::from(is_presumed);
         for (number, offer) in offers.pieces.into_iter().enumerate().filter(|(_, offer)| *offer != Offer::None) {
             plan.offers[number] -= 1;
-            if offer == Offer::Wanted && plan.requested[number].is_some_and(|(last, _)| last == peer) {
+            if offer == Offer::Wanted && plan.requested[number].is_some_and(|last| last.peer == peer) {
                 plan.requested[number] = None;
             }
         }
@@ -231,9 +248,9 @@ where
         peer
     }
 
-    async fn download(&self, peer: PeerId, offers: &mut Offers) -> Result<(), Violation> {
+    async fn download(&self, peer: PeerId, offers: &mut Offers, needs_no_offers: bool) -> Result<(), Violation> {
         let (wants, more) = mpsc::unbounded_channel();
-        if self.needs_no_offers(peer) {
+        if needs_no_offers {
             let all = 0..offers.pieces.len();
             self.offered(offers, all)?;
         }
@@ -264,14 +281,22 @@ where
         }
     }
 
-    /// Whether pieces are requested before the peer advertises them, which saves a round trip. Offers tell which pieces a peer has, and
-    /// spread its clients over them. Neither matters for a small payload, whose missing pieces the peer sends later, or if the only neighbor
-    /// is the author. An author whose response has ended before may lack the payload.
-    fn needs_no_offers(&self, peer: PeerId) -> bool {
+    /// Whether the next peer is presumed to offer all pieces, which saves a round trip. It sends what it lacks as soon as it gets it, so
+    /// only a small payload is requested in this way, and only from one peer at a time.
+    fn presumes_offers(&self) -> bool {
+        self.is_small() && self.plan().offers.iter().all(|offers| *offers == 0)
+    }
+
+    fn is_small(&self) -> bool {
+        self.payload.payload.pieces() <= PIPELINE_DEPTH as u64
+    }
+
+    /// Whether the peer is the author of a large payload, and the only neighbor. Its offers would tell nothing new. An author whose
+    /// response has ended before may lack the payload.
+    fn is_only_source(&self, peer: PeerId) -> bool {
         let Providers { neighbors, author, author_is_responsive, author_left, .. } = (self.providers)();
         let is_author = author == Some(peer) && author_is_responsive && !author_left;
-        self.payload.payload.pieces() <= PIPELINE_DEPTH as u64
-            || neighbors == [peer] && is_author && !self.plan().backoffs.contains_key(&peer)
+        !self.is_small() && neighbors == [peer] && is_author && !self.plan().backoffs.contains_key(&peer)
     }
 
     fn offered(&self, offers: &mut Offers, numbers: impl Iterator<Item = usize>) -> Result<(), Violation> {
@@ -296,7 +321,8 @@ where
             let Some(number) = plan.choose(peer, offers, &parts) else { break };
             offers.pieces[number] = Offer::Wanted;
             offers.next = Some(number + 1);
-            plan.requested[number] = Some((peer, Instant::now()));
+            let late_before = plan.requested[number].map_or(0, |last| last.late_before + 1);
+            plan.requested[number] = Some(PieceRequest { peer, at: Instant::now(), late_before });
             numbers.extend_from_slice(&(number as u32).to_le_bytes());
         }
         let count = numbers.len() / 4;
@@ -323,7 +349,7 @@ where
         if self.payload.parts.send_if_modified(|parts| parts.add(number, piece)) {
             let (mut plan, now) = (self.plan(), Instant::now());
             plan.took =
-                plan.requested[number].map_or(timers::PIECE_GRACE, |(_, at)| now - at).min(timers::MAX_PIECE_TIME);
+                plan.requested[number].map_or(timers::PIECE_GRACE, |last| now - last.at).min(timers::MAX_PIECE_TIME);
             plan.last_piece = now;
             self.source.on_piece();
         }

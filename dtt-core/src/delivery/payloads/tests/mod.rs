@@ -92,6 +92,27 @@ async fn liars_are_found_out_and_hold_nobody_up() {
     }
 }
 
+/// All members are behind a link that is too congested for any piece to arrive. Only those with an even number have the payload.
+#[tokio::test(start_paused = true)]
+async fn requests_for_a_late_piece_back_off_and_go_only_to_members_that_offer_it() {
+    let (wanted, hashes) = Detached::of(&payload(15_000));
+    let (member, start, asked) = (Payloads::new(MIB), Instant::now(), Arc::new(Mutex::new(Vec::new())));
+    let request = |peer: PeerId, mut wants: mpsc::UnboundedReceiver<Bytes>| {
+        let (asked, has_it) = (asked.clone(), peer[0].is_multiple_of(2));
+        tokio::spawn(async move {
+            if wants.recv().await.is_some() {
+                asked.lock().unpoisoned().push((start.elapsed().as_secs(), has_it));
+            }
+        });
+        let offer = has_it.then(|| Part::Offers(vec![0]).to_bytes());
+        let frames = stream::iter([Bytes::from(hashes.clone())]).chain(stream::iter(offer));
+        async { Some(frames.chain(stream::pending()).boxed()) }
+    };
+    assert_eq!(member.fetch(AUTHOR, wanted, || providers(0..12), request).await, None);
+    assert_eq!(*asked.lock().unpoisoned(), [(0, true), (1, true), (7, true)]);
+    assert_eq!(start.elapsed().as_secs(), 30, "a piece that is on offer is awaited for the whole timeout");
+}
+
 #[tokio::test(start_paused = true)]
 async fn two_members_that_wait_for_each_other_get_the_rest_from_a_third() {
     let content = payload(20 * Detached::PIECE);
