@@ -58,6 +58,8 @@ pub(crate) const MAX_OFFERED: usize = 4096;
 #[derive(Debug)]
 pub(crate) struct Payloads {
     max: usize,
+    /// The bytes of recent payloads that stay cached even if no neighbor needs them.
+    retention: usize,
     log: Option<Arc<Log>>,
     cache: Mutex<Cache>,
     /// Notified of each payload that is kept.
@@ -74,6 +76,7 @@ impl Payloads {
     pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
+            retention: max * CACHE_FACTOR,
             log: None,
             cache: Cache::new().into(),
             inserted: Notify::new(),
@@ -88,6 +91,11 @@ impl Payloads {
     /// Downloads are resumed from this log.
     pub(crate) fn with_log(self, log: Option<Arc<Log>>) -> Self {
         Self { log, ..self }
+    }
+
+    /// The retransmission cache offers so many bytes of messages, so their payloads have to stay as long.
+    pub(crate) fn with_min_retention(self, bytes: usize) -> Self {
+        Self { retention: self.retention.max(bytes), ..self }
     }
 
     /// The largest payload, in bytes.
@@ -206,9 +214,7 @@ impl Payloads {
         let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
         cache.put(payload);
         // This node's recent payloads cannot be evicted, but `offer` keeps them below the limit.
-        cache.trim(self.max * CACHE_FACTOR, MAX_CACHED, |payload| {
-            self.offers.need(payload, neighbors, now, self.log.is_some())
-        });
+        cache.trim(self.retention, MAX_CACHED, |payload| self.offers.need(payload, neighbors, now, self.log.is_some()));
         self.inserted.notify_waiters();
     }
 

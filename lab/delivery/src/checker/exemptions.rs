@@ -145,11 +145,6 @@ impl Model<'_> {
         log.size.is_some_and(may_be_full) || log.keep.is_some_and(may_be_old)
     }
 
-    /// guarantees.md: a topic caches "up to 32 times" `delivery.max_payload`.
-    pub(super) fn payload_cache(&self, process: usize) -> usize {
-        32 * self.member(process).max_payload
-    }
-
     /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
     pub(super) fn may_forget_sessions(&self) -> bool {
         self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)

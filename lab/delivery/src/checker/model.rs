@@ -149,7 +149,6 @@ impl<'a> Model<'a> {
             {
                 return Some(Duration::MAX);
             }
-            let capacity = if published.size > INLINE { capacity.min(self.payload_cache(process)) } else { capacity };
             let mut bytes = 0;
             let mut later = all.iter().filter(|(.., got)| got.is_none_or(|got| *got >= published.began));
             let overflow = later.find(|(_, size, _)| {

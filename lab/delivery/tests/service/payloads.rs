@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dtt_core::{DeliveryConfig, Event};
+use dtt_core::{DeliveryConfig, Event, Ticket};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -171,5 +171,19 @@ fn closing_goes_on_if_the_caller_stops_waiting() {
         assert!(author.peer.node.is_closed());
         sleep(author.topic.close_timeout()).await;
         assert!(reader.topic.neighbors().is_empty());
+    });
+}
+
+/// delivery.md: a member without a log holds "the newest 1 MiB of messages", however small its largest payload is.
+#[test]
+fn a_newcomer_gets_all_payloads_of_the_retransmission_cache() {
+    simulate(async |mut world| {
+        let options = || with_options("delivery.max_payload=10000,delivery.history=90");
+        let author = world.peer().await.join_with(&Ticket::random(), options()).await;
+        let _reader = world.peer().await.meet_with(&author, options()).await;
+        author.publish(numbered(0..90, 10_000)).await;
+        sleep(seconds(60.0)).await;
+        let newcomer = world.peer().await.meet_with(&author, options()).await;
+        receives(&mut newcomer.topic.subscribe(), 0..90).await;
     });
 }
