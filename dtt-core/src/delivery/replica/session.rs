@@ -121,9 +121,12 @@ impl Session {
         self.timeline.end()
     }
 
-    /// The messages before this number are from before the first meeting with a peer.
+    /// The messages before this number are from before the first meeting with a peer. What gossip brings around that time is live,
+    /// unless it is from before the join: a slow link can delay gossip for long.
     pub(super) fn replay_end(&self, window: &Window) -> u64 {
-        self.timeline.end_at(window.met).min(self.positions.first_gossiped().unwrap_or(u64::MAX))
+        let first_gossiped = self.positions.first_gossiped().unwrap_or(u64::MAX);
+        let first_live = first_gossiped.max(self.timeline.end_at(window.joined - 1));
+        self.timeline.end_at(window.met).min(first_live)
     }
 
     /// Whether live subscribers are owed every message from the floor on, including those from before the join.

@@ -322,7 +322,7 @@ fn gossip_lowers_the_floor_only_before_the_first_delivery_and_not_for_what_the_l
     index.hear(10, &claim(id, 9, 9000));
     index.gossip(10, id, 5);
     index.gossip(10, id, 3);
-    assert_eq!((index.events().as_str(), index.sessions[&id].positions.first_gossiped()), ("message 5", Some(5)));
+    assert_eq!((index.events().as_str(), index.sessions[&id].positions.first_gossiped()), ("replayed 5", Some(5)));
 
     let log = new_log();
     log.append_message(stored(id, 0), 9000);

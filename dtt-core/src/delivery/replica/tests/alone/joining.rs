@@ -90,6 +90,16 @@ fn two_more_peers_may_add_to_a_short_history_that_has_ended() {
 }
 
 #[test]
+fn gossip_that_is_from_before_the_join_does_not_end_the_history_early() {
+    let (mut node, id) = (newcomer(3), old(2, 3).id);
+    node.hello(1, PLAIN).have(1, old(2, 3)).gossip(id, 1).synced(1).until(1500);
+    node.respond(1, id, 0).end_want(1, WantEnd::Complete).until(2900);
+    assert_eq!(node.trace_of(&["replayed", "HistoryEnd"]), "1500 replayed 0, 1500 replayed 1");
+    node.until(3100).respond(1, id, 2).end_want(1, WantEnd::Complete).until(3300);
+    assert_eq!(node.trace_of(&["replayed", "HistoryEnd"]), "3100 replayed 2, 3100 HistoryEnd");
+}
+
+#[test]
 fn a_session_that_has_begun_gets_no_history_after_the_end_of_the_history() {
     let (mut node, id) = (newcomer(5), old(2, 1).id);
     node.hello(1, PLAIN).have(1, claim(id, 3, 50_000)).synced(1).until(2000).gossip(id, 3).trace();
