@@ -224,6 +224,8 @@ pub(crate) struct Process {
     pub(crate) lists: Vec<List>,
     /// When it was last seen with a log that lacks its access list, and whether it had a neighbor at any such time.
     pub(crate) lacks_list_until: Option<Duration>,
+    /// Whether the last sample found that.
+    pub(crate) still_lacks_list: bool,
     pub(crate) serves_without_list: bool,
     /// Whether an operator has named a member that may supply the list.
     pub(crate) has_list_source: bool,

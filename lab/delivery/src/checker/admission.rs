@@ -62,6 +62,8 @@ fn older_list(model: &Model<'_>, process: usize) -> Option<String> {
     // An extension runs while its app is suspended, and the app sees later lists afterward.
     let previous =
         previous.map(|it| &model.trace.processes[it]).filter(|it| it.killed.is_some_and(|at| at <= own.started));
+    // guarantees.md: a log without a list "saves no list" until it has one that it can trust.
+    let previous = previous.filter(|it| !it.still_lacks_list);
     let lists: Vec<_> = previous.and_then(|it| it.lists.last()).into_iter().chain(&own.lists).collect();
     let pair = lists.windows(2).find(|pair| {
         pair[1].version < pair[0].version || pair[0].removed.iter().any(|key| !pair[1].removed.contains(key))
@@ -92,9 +94,10 @@ fn different_lists(model: &Model<'_>) -> Option<String> {
 }
 
 impl Model<'_> {
-    /// Whether a stranger has sent a request, or was to get it.
+    /// Whether a stranger has sent a request, or was to get it. Only the first topic is managed, so the others have no strangers.
     pub(super) fn concerns_stranger(&self, call: &Call) -> bool {
-        [call.from, call.to].iter().any(|process| self.member(*process).conduct == Conduct::Stranger)
+        let is_stranger = |process: &usize| self.member(*process).conduct == Conduct::Stranger;
+        call.plan.topic == 0 && [call.from, call.to].iter().any(is_stranger)
     }
 
     /// Whether nothing has happened to any file of a member.

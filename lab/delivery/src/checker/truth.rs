@@ -227,8 +227,17 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
     };
     let is_own =
         |id: &MessageId, it: &Published| own.id == Some(id.author) || trace.processes[it.process].member == own.member;
+    // A call answers for the messages that the log knows when the call begins. A damaged log learns of the others as it fetches them.
+    let is_known_since = |id: &MessageId, it: &Published| {
+        let is_of_session = |other: &MessageId| (other.author, other.session) == (id.author, id.session);
+        let is_fetched_again = |(at, seen): &(Duration, Seen)| {
+            Some(*at) >= since && matches!(seen, Seen::Message { id, .. } if is_of_session(id))
+        };
+        let was_lost = it.process != call.process && !model.is_intact(own.member);
+        Some(it.at) >= since || was_lost && own.cursor.iter().any(is_fetched_again)
+    };
     let mut own = trace.published.iter().filter(|(id, it)| is_own(id, it) && it.began <= call.time.end);
-    let may_be_lost = own.any(|(id, it)| Some(it.at) >= since && !is_taken(id));
+    let may_be_lost = own.any(|(id, it)| is_known_since(id, it) && !is_taken(id));
     (!may_be_lost).then(|| "guarantee 7: sync reports a loss, and there is no new one".to_owned())
 }
 

@@ -106,8 +106,9 @@ impl World<'_> {
     /// Returns whether the log of a process lacks its access list.
     fn note_missing_list(&self, process: usize, topic: &Topic) -> bool {
         let lacks_list = topic.lacks_access_list();
+        let process = &mut lock(&self.trace).processes[process];
+        process.still_lacks_list = lacks_list;
         if lacks_list {
-            let process = &mut lock(&self.trace).processes[process];
             process.lacks_list_until = Some(self.network.start.elapsed());
             process.serves_without_list |= !topic.neighbors().is_empty();
         }
