@@ -52,6 +52,8 @@ fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
             let stores = write.stores.filter(|_| model.are_correct())?;
             return false_confirmation(values, process, number, stores, time);
         }
+        // Its own lies, such as a wrong proof of membership, make the others refuse it.
+        _ if model.member(process).is_faulty => false,
         _ if !model.is_intact(own.member) || model.scenario.steps.iter().any(has_disk_fault) => false,
         Outcome::Failed(ErrorKind::Refused) => !is_reader && !lacks_room(values, number),
         Outcome::Failed(ErrorKind::Timeout) => {
