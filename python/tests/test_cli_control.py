@@ -321,6 +321,7 @@ def test_a_watch_reports_what_changes_between_two_holders(shell: Shell, tmp_path
     assert read(3) == {("changed", "1"), ("deleted", "1"), ("same", "1")}
     # The watch has no node while it is stopped.
     watch.send_signal(signal.SIGSTOP)
+    os.waitpid(watch.pid, os.WUNTRACED)
     assert ended(holder) == (0, b"", "")
     topic.delete("deleted")
     topic.set("changed", b"2")

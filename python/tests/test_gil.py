@@ -73,6 +73,8 @@ def test_the_lock_is_released_while_a_peer_does_not_answer(testnet: dtt.Testnet,
     assert peer.stdout is not None
     peer.stdout.readline()
     os.kill(peer.pid, signal.SIGSTOP)
+    # Its threads go on for some milliseconds after the signal was sent, which is enough to answer.
+    os.waitpid(peer.pid, os.WUNTRACED)
     try:
         calls: dict[str, Callable[[], object]] = {
             "close": node.close,
