@@ -224,7 +224,7 @@ impl Recovery<'_> {
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;
-        let has_all_sessions = self.load_sessions(tables, state)?;
+        let has_all_sessions = self.load_sessions(tables, state, progress.as_ref().map_or(0, |it| it.session_count))?;
         let is_whole = has_all_sessions && progress.is_some();
         let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref());
         state.metadata = tables.metadata(topic)?;
@@ -251,8 +251,8 @@ impl Recovery<'_> {
         Ok(index)
     }
 
-    /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.
-    fn load_sessions(&self, tables: &Tables, state: &mut State) -> Result<bool> {
+    /// Returns whether each session had an intact copy, and at least `count` were found. The next commit replaces a damaged copy.
+    fn load_sessions(&self, tables: &Tables, state: &mut State, count: u64) -> Result<bool> {
         let mut damaged = BTreeSet::new();
         tables.sessions(&self.log.file.topic, |name, sealed| {
             let record = self.log.key.open(&name, sealed);
@@ -264,7 +264,9 @@ impl Recovery<'_> {
                 None => drop(damaged.insert(name)),
             }
         })?;
-        if !damaged.is_empty() {
+        state.recorded = state.held.sessions.keys().copied().collect();
+        let lacks_records = (state.recorded.len() as u64) < count;
+        if lacks_records || !damaged.is_empty() {
             tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.log.file.path().display());
             state
                 .unwritten
@@ -272,7 +274,7 @@ impl Recovery<'_> {
                 .extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.log.name_of(it))));
         }
         state.unwritten.damaged_sessions = damaged;
-        Ok(state.unwritten.damaged_sessions.is_empty())
+        Ok(!lacks_records && state.unwritten.damaged_sessions.is_empty())
     }
 
     /// Makes the index of the sessions that lack one from their entries.

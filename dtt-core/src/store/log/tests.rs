@@ -20,7 +20,7 @@ use crate::{
     config::LogConfig,
     store::{
         files::{
-            schema::{FORMAT, Kind, METADATA},
+            schema::{FORMAT, Kind, METADATA, SESSIONS},
             tables::Tables,
         },
         memory::entry::{Entry, Stored},
@@ -287,6 +287,26 @@ async fn readers_are_told_if_both_copies_of_the_index_are_damaged() {
     assert_eq!((log.status().borrow().lagged_at, log.health().damaged), (Some(last), 1));
     // The damaged copies are gone, so a reader that has passed the report does not get it again.
     assert!(log.add(message(session_id(2, 1), 0)));
+    let log = reopened(&folder, log).await;
+    assert_eq!((log.status().borrow().lagged_at, log.health().damaged), (Some(last), 0));
+}
+
+/// The file is as after a rebuild that could not read a page of the index.
+#[tokio::test]
+async fn readers_are_told_if_both_copies_of_a_sessions_record_are_gone() {
+    let folder = Folder::new("absent-index");
+    let log = folder.open(1).await;
+    (1..3).for_each(|author| assert!(log.add(message(session_id(author, 1), 0))));
+    log.close().await.unwrap();
+    let (last, name) = (log.last(), log.name_of(&session_id(1, 1)));
+    let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
+    let remove =
+        |writing: &redb::WriteTransaction| Ok(writing.open_table(SESSIONS)?.retain(|key, _| !key.ends_with(&name))?);
+    tables.database.checkpoint(remove).unwrap();
+    drop(tables);
+    let log = folder.open(1).await;
+    assert_eq!((log.status().borrow().lagged_at, log.health().damaged), (Some(last), 1));
+    assert!(!log.add(message(session_id(2, 1), 0)));
     let log = reopened(&folder, log).await;
     assert_eq!((log.status().borrow().lagged_at, log.health().damaged), (Some(last), 0));
 }

@@ -132,11 +132,16 @@ pub(crate) struct Progress {
     /// The last position when a side file was last found missing, foreign or damaged, and that finding.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) loss: Option<(u64, String)>,
+    /// How many sessions have a record. A damaged page may take both copies of a record away, and leave no trace of them.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) session_count: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) held: Held,
+    /// The sessions of `held` that have a record in the file, or get one with the commit in progress.
+    pub(super) recorded: BTreeSet<SessionId>,
     pub(super) runs: Runs,
     pub(super) values: ValueIndex,
     /// Its `open_ms` is the value from `loaded_ms`, when the log's clock had run for so long.

@@ -205,6 +205,7 @@ impl Writer {
                 return Ok(());
             }
             let unwritten = std::mem::take(&mut state.unwritten);
+            state.count_records(&unwritten);
             let changes = self.changes(state, &unwritten);
             let last = OnDisk { position: state.runs.last(), value: state.values.serial };
             (unwritten, std::mem::take(&mut state.values.unwritten), changes, last)
@@ -303,6 +304,18 @@ impl Log {
 }
 
 impl State {
+    /// Notes the records of sessions that a commit adds and deletes. If the commit fails, the next one has the same changes.
+    fn count_records(&mut self, unwritten: &Unwritten) {
+        for id in &unwritten.sessions {
+            if self.held.sessions.contains_key(id) {
+                self.recorded.insert(*id);
+            } else {
+                self.recorded.remove(id);
+            }
+        }
+        self.progress.session_count = self.recorded.len() as u64;
+    }
+
     fn has_unwritten_data(&self) -> bool {
         !self.unwritten.entries.is_empty() || !self.values.unwritten.is_empty()
     }
