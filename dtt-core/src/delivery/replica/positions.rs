@@ -85,11 +85,6 @@ impl Positions {
         self.awaited = self.awaited.max(end);
     }
 
-    /// The claims from this number on have turned out to be false.
-    pub(super) fn retract_claims(&mut self, number: u64) {
-        self.awaited = number;
-    }
-
     pub(super) fn pin(&mut self, number: u64) {
         self.pinned = Some(self.pinned.map_or(number, |pinned| pinned.min(number)));
     }

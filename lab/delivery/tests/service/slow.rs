@@ -1,6 +1,6 @@
 //! A slow member falls behind alone.
 
-use dtt_core::{DeliveryConfig, Event, JoinOptions, SlowMembers, Ticket};
+use dtt_core::{DeliveryConfig, Event, JoinOptions, SlowMembers, Ticket, generate_secret_key};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{script::*, world::*};
@@ -157,6 +157,27 @@ fn a_closing_author_waits_until_its_slow_neighbor_has_the_end_of_a_burst() {
             [author, fast].iter().for_each(Member::kill);
             reader.await;
             slow.kill();
+        }
+    });
+}
+
+/// The Haves overtake the gossip by minutes, and gossip skips the end of the burst.
+#[test]
+fn gossip_that_is_minutes_late_does_not_hide_the_messages_behind_it() {
+    simulate(async |mut world| {
+        for clock_offset in [0, 300] {
+            let peer = world.peer_with(generate_secret_key(), clock_offset).await;
+            let author = peer.join_with(&Ticket::random(), mode(SlowMembers::Skip)).await;
+            let machine = Machine::new(&mut world);
+            let slow = machine.start().await.meet(&author).await;
+            let fast = world.peer().await.meet_with(&author, mode(SlowMembers::Skip)).await;
+            sleep(seconds(5.0)).await;
+            machine.set_rate(16_000);
+            let mut events = slow.topic.subscribe();
+            let reader = slow.peer.run(async move { receives(&mut events, 0..330).await });
+            author.publish(numbered(0..330, 3900)).await;
+            reader.await;
+            [author, slow, fast].iter().for_each(Member::kill);
         }
     });
 }

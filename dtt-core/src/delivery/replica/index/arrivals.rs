@@ -59,8 +59,9 @@ impl Index {
         true
     }
 
-    /// Gossip has brought a message with a current timestamp. That is better evidence of its age than any claim.
-    pub(in crate::delivery::replica) fn note_gossip(&mut self, now: Millis, id: SessionId, number: u64) {
+    /// Gossip has brought a message with a current timestamp. `published` is that timestamp, or the arrival if that is earlier. It is
+    /// better evidence of the message's age than any claim.
+    pub(in crate::delivery::replica) fn note_gossip(&mut self, published: Millis, id: SessionId, number: u64) {
         let is_in_log = self.has_log() && !self.store.takes(&id, number);
         let session = self.sessions.entry(id).or_default();
         let is_newest = number >= session.positions.proven();
@@ -69,11 +70,13 @@ impl Index {
         }
         if is_newest
             && let Some(claimed) = session.timeline.time_of(number)
-            && now - claimed > ms(timers::AGE_TOLERANCE)
+            && published - claimed > ms(timers::AGE_TOLERANCE)
         {
-            session.timeline.retain(|end| end <= number);
+            // Only the ages are refuted. The later messages may well exist, and no peer would name them a second time.
+            let refuted_end = session.timeline.end_at(published);
+            session.timeline.retain(|end| end <= number || end > refuted_end);
             session.timeline.note(number, claimed);
-            session.positions.retract_claims(number);
+            session.timeline.note(refuted_end, published);
         }
         session.positions.note_gossip(number);
     }

@@ -70,7 +70,7 @@ impl Replica {
     /// Returns the time by which the message existed, or `None` if it is ignored.
     fn admit_gossip(&mut self, &Verified { id, number, sent_ms, .. }: &Verified) -> Option<Millis> {
         if sent_ms.abs_diff((self.now - self.offset) as u64) <= TOLERANCE * 1000 {
-            self.index.note_gossip(self.now, id, number);
+            self.index.note_gossip(from_unix(self.now, self.offset, sent_ms), id, number);
             return Some(self.now);
         }
         // The message may be a replay of a session that the index has dropped. If it is new, a Have will say so.

@@ -308,12 +308,21 @@ fn memory_takes_only_messages_that_are_younger_than_its_age_limit() {
 
 #[test]
 fn gossip_refutes_a_claim_that_its_message_is_more_than_a_minute_old() {
-    for (age, marks) in [(60_000, vec![(9, 40_000)]), (60_001, vec![(2, 39_999), (3, 100_000)])] {
+    for (age, marks) in [(60_000, vec![(9, 40_000)]), (60_001, vec![(2, 39_999), (9, 100_000)])] {
         let (mut index, id) = (live(), session(2));
         index.hear(100_000, &claim(id, 9, age));
         index.gossip(100_000, id, 2);
         assert_eq!(index.marks(id), marks);
     }
+}
+
+#[test]
+fn gossip_that_is_late_by_more_than_a_minute_refutes_no_true_age() {
+    let (mut index, id) = (live(), session(2));
+    index.hear(100_000, &claim(id, 9, 90_000));
+    index.note_gossip(10_000, id, 2);
+    index.fetch(100_000, id, 2);
+    assert_eq!(index.marks(id), [(9, 10_000)]);
 }
 
 #[test]

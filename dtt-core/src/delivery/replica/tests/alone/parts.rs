@@ -68,8 +68,7 @@ fn a_claim_that_is_given_up_moves_no_next_number_and_can_be_awaited_again() {
     positions.abandon(9);
     assert_eq!((positions.next(), positions.open_claims(), positions.has_emitted()), (0, (9, 9), false));
     positions.reopen_claims();
-    positions.retract_claims(4);
-    assert_eq!(positions.open_claims(), (0, 4));
+    assert_eq!(positions.open_claims(), (0, 9));
     positions.prove(12);
     assert_eq!([positions.report(5, 9), positions.report(5, 11)], [None, Some(9)]);
     assert!(positions.has_emitted());

@@ -385,8 +385,8 @@ fn a_distant_peer_whose_payload_has_failed_is_not_asked_again() {
 }
 
 #[test]
-fn a_timestamp_within_900_seconds_makes_a_gossiped_message_new_whatever_a_have_has_said() {
-    for (age, trace) in [(900_000, "0 message 0"), (900_001, "")] {
+fn a_gossiped_message_with_a_timestamp_within_900_seconds_is_delivered_whatever_a_have_has_said() {
+    for (age, trace) in [(0, "0 message 0"), (900_000, "0 replayed 0"), (900_001, "")] {
         let (mut node, id) = (Node::plain(), session(2));
         node.have(1, claim(id, 1, 900_000));
         node.receive(&Verified { sent_ms: node.unix_ms() - age, ..node.verified(id, 0) }, Arrival::Gossip);
