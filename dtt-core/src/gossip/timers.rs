@@ -18,8 +18,11 @@ pub(super) const GRAFT_RETRY: Duration = Duration::from_millis(250);
 pub(super) const PUSH_TIME_PER_BYTE: Duration = Duration::from_micros(10);
 /// How long a message is kept for neighbors that ask for it.
 pub(super) const GRAFT_PERIOD: Duration = Duration::from_secs(30);
-/// How long its id is kept, to recognize duplicates.
+/// How long its id is kept, to recognize duplicates. In protocol version 1, a program may publish the same bytes again after this time.
 pub(super) const DUPLICATE_PERIOD: Duration = Duration::from_secs(90);
+/// The same on a private topic, where no two messages are equal. A slow link delays a copy by minutes. If that copy counted as new, it
+/// would be forwarded across the slow link again, without end.
+pub(super) const PRIVATE_DUPLICATE_PERIOD: Duration = Duration::from_secs(600);
 
 // HyParView
 

@@ -23,6 +23,8 @@ pub(super) fn key(id: &Id) -> Key {
 
 #[derive(Debug, Default)]
 pub(super) struct Seen {
+    /// How long an id is kept.
+    period: Duration,
     /// Each id's insertion number, and the next one.
     positions: HashMap<Key, u64>,
     next: u64,
@@ -34,6 +36,10 @@ pub(super) struct Seen {
 }
 
 impl Seen {
+    pub(super) fn new(period: Duration) -> Self {
+        Self { period, ..Self::default() }
+    }
+
     pub(super) fn contains(&self, id: &Id) -> bool {
         self.positions.contains_key(&key(id))
     }
@@ -61,7 +67,7 @@ impl Seen {
             self.bytes -= self.messages.pop_front().as_ref().map_or(0, size);
         }
         while let Some((key, at, size)) = self.ids.front().copied()
-            && (self.ids.len() > MAX_IDS || self.id_bytes > MAX_ID_BYTES || at + timers::DUPLICATE_PERIOD <= now)
+            && (self.ids.len() > MAX_IDS || self.id_bytes > MAX_ID_BYTES || at + self.period <= now)
         {
             // A message that was published again has a later insertion number.
             if self.positions.get(&key) == Some(&(self.next - self.ids.len() as u64)) {
@@ -71,7 +77,7 @@ impl Seen {
             self.id_bytes -= size;
         }
         if self.ids.is_empty() && self.next > 0 {
-            *self = Self::default();
+            *self = Self::new(self.period);
         }
     }
 }

@@ -263,10 +263,24 @@ fn a_wrong_id_does_not_shut_the_right_message_out() {
 }
 
 #[test]
+fn a_copy_that_is_minutes_late_is_forwarded_again_only_after_its_id_has_expired() {
+    for (is_private, delay, is_new) in [(true, 599, false), (true, 600, true), (false, 89, false), (false, 90, true)] {
+        let (mut tree, mut out, content) = (Plumtree::new(is_private, 4096), Vec::new(), content(1, 0, 0));
+        (1..3).for_each(|peer| tree.neighbor_up(peer, &mut out));
+        let gossip = Gossip { id: blake3::hash(&content).into(), content, scope: Scope::Swarm(0) };
+        tree.receive(Duration::ZERO, 1, Message::Gossip(gossip.clone()), &mut out);
+        out.clear();
+        tree.receive(Duration::from_secs(delay), 2, Message::Gossip(gossip), &mut out);
+        let is_forwarded = out.iter().any(|output| matches!(output, Output::Send(1, Message::Gossip(_))));
+        assert_eq!(is_forwarded, is_new, "private: {is_private}, after {delay} s");
+    }
+}
+
+#[test]
 fn what_is_remembered_has_bounds_in_bytes_ids_and_time() {
     let id = |number: usize| std::array::from_fn(|at| number.to_le_bytes()[at % size_of::<usize>()]);
     for (count, size) in [(10, 4000), (20_000, 4000), (seen::MAX_IDS + 1, 0)] {
-        let (mut seen, content) = (Seen::default(), Bytes::from(vec![0; size]));
+        let (mut seen, content) = (Seen::new(timers::DUPLICATE_PERIOD), Bytes::from(vec![0; size]));
         for number in 0..count {
             seen.add(Duration::ZERO, Gossip { id: id(number), content: content.clone(), scope: Scope::Swarm(0) });
         }
