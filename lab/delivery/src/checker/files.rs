@@ -71,7 +71,9 @@ fn silent_loss(model: &Model<'_>, process: usize) -> Option<String> {
         return None;
     }
     let mut had = BTreeSet::clone(&model.disks.log(own.member, first.at.saturating_sub(MOMENT)));
-    let published = trace.published.iter().filter(|(_, it)| it.process == previous && !it.may_be_lost);
+    // An app publishes again after its extension has had the log.
+    let published = trace.published.iter().filter(|(_, it)| it.process == previous && it.began <= own.started);
+    let published = published.filter(|(_, it)| !it.may_be_lost);
     had.extend(published.map(|(id, _)| *id));
     ids(recovered).for_each(|id| _ = had.remove(&id));
     if let Some(id) = had.iter().find(|id| !is_reported(recovered, id)) {

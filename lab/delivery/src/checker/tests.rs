@@ -209,6 +209,19 @@ fn untrue_results_of_calls_are_found() {
     assert_eq!(violated(OperationKind::Publish, 15, timeout), ["progress"]);
 }
 
+/// Late gossip brings messages from before the join. From the first of them on, the others are owed.
+#[test]
+fn sync_answers_for_a_message_from_before_the_join_once_an_earlier_one_has_come() {
+    for (first_at, is_violated) in [(12, true), (14, false)] {
+        let mut run = Run::new(14, (1..3).map(message));
+        run.1.processes[1].joined = Some(seconds(11));
+        run.1.processes[1].plain.insert(0, (seconds(first_at), message(0)));
+        let (kind, time, outcome) = (OperationKind::Sync, seconds(12)..seconds(13), Outcome::Done);
+        run.1.operations.push(Operation { process: 1, kind, time, outcome });
+        assert_eq!(run.violated() == ["guarantee 7"], is_violated, "{:?}", run.violated());
+    }
+}
+
 #[test]
 fn a_store_counts_when_the_disk_has_it() {
     let violated = |stores, end| {
@@ -322,6 +335,19 @@ fn the_loss_of_a_side_file_is_reported_where_it_can_be_noticed() {
     assert_eq!(violated(Harm::SideFileGone, &[message(0)], 1), ["guarantee 3"]);
     assert_eq!(violated(Harm::SideFileGone, &[message(0), Seen::Lagged], 0), ["guarantee 3"]);
     assert_eq!(violated(Harm::State, &[], 1), ["files"]);
+}
+
+#[test]
+fn an_extension_answers_only_for_what_its_app_has_published_before() {
+    for (at, is_violated) in [(45, true), (55, false)] {
+        let extension = Process { recovered: Some((0..3).map(message).collect()), ..Process::default() };
+        let mut run = Run::correct().with_keeper().with_incident(40, Harm::SideFileGone, Some(1)).restarting(extension);
+        let (at, hash) = (seconds(at), blake3::hash(b""));
+        let published = Published { process: 1, began: at, at, size: 0, hash, flushed: false, may_be_lost: false };
+        run.1.published.insert(MessageId::new(key(1), 1, 0), published);
+        let violations = super::check(&run.0, &run.1, &run);
+        assert_eq!(violations.iter().any(|it| it.contains("lost with a side file")), is_violated);
+    }
 }
 
 #[test]

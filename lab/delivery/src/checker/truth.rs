@@ -180,7 +180,7 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
         Some(_) => !has_stored(model, *process, id, time.end),
         None => {
             own.reads_live
-                && model.owes_live(*process, id)
+                && model.owed_live_since(*process, id).is_some_and(|since| since <= time.end)
                 && !model.has_delivered(*process, id, time.end)
                 && !was_reported(id)
         }
