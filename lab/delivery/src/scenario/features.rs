@@ -226,6 +226,11 @@ impl Feature {
         if !drawn.contains(&Removal) {
             drawn.remove(&IgnoredRemoval);
         }
+        // A log forgets a session only with all three, which would meet once in a thousand seeds.
+        let forgetting = [ShortKeep, Limit("empty_sessions")];
+        if drawn.contains(&Hours) && !drawn.contains(&NoLogs) && forgetting.iter().any(|it| drawn.contains(it)) {
+            drawn.extend(forgetting);
+        }
         if drawn.contains(&SmallTable) || drawn.contains(&Sensors) {
             drawn.insert(Values);
         }

@@ -167,7 +167,7 @@ fn passing_logs(draft: &mut Draft) {
 
 /// Absences on both sides of `delivery.log_age`, and across the periods of the keys.
 fn hours(draft: &mut Draft) {
-    let job = draft.chance(0.5).then(|| add_job(draft));
+    let job = (draft.chance(0.5) || draft.has(Feature::ShortKeep)).then(|| add_job(draft));
     draft.go_to_end();
     for minutes in [&[3, 9, 11][..], &[11, 35, 35, 125]] {
         let fault = draft.pick(&[Feature::Partition, Feature::Stop, Feature::Close, Feature::Suspension]);
