@@ -287,6 +287,20 @@ impl LogReader {
         }
     }
 
+    /// Stops offering and confirming a message that has lost both its entry and its position. It is not fetched again, since it would get
+    /// a new position, and a reader would get it twice.
+    pub(super) fn mark_lost(&self, session_id: &SessionId, number: u64) {
+        let state = &mut *self.log.lock();
+        let Some(session) = state.held.sessions.get_mut(session_id) else { return };
+        if session.numbers.remove(number) {
+            tracing::warn!(target: "dtt::topic", "the log {} has lost an entry", self.log.file.path().display());
+            session.refuse(number);
+            state.damaged += 1;
+            state.unwritten.sessions.insert(*session_id);
+            self.log.work.notify_one();
+        }
+    }
+
     /// `None` also if the entry or its page is damaged.
     pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
         let mut entry = None;

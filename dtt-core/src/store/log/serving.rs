@@ -41,8 +41,17 @@ pub(crate) struct Serving {
     is_partial: bool,
     /// The last position that was on disk before the present batch's snapshot.
     on_disk: u64,
-    /// The positions of the wanted messages, if the entries had to be searched.
-    searched: Option<BTreeMap<(SessionId, u64), u64>>,
+    /// Set if the entries had to be searched.
+    searched: Option<Search>,
+}
+
+/// The result of one pass over a log's entries.
+#[derive(Debug)]
+struct Search {
+    /// The last position that it has covered.
+    last: u64,
+    /// The positions of the wanted messages.
+    found: BTreeMap<(SessionId, u64), u64>,
 }
 
 impl LogReader {
@@ -160,10 +169,16 @@ impl Serving {
 
     fn position(&mut self, snapshot: &Snapshot, id: SessionId, number: u64) -> Result<Option<u64>, StoreError> {
         match catch_corruption(|| snapshot.position(&(self.reader.log.name_of(&id), number))) {
-            Err(StoreError::Damaged) => self.search(snapshot, id, number),
-            Ok(None) if self.is_in_snapshot(&id, number) => self.search(snapshot, id, number),
-            position => position,
+            Err(StoreError::Damaged) => {}
+            Ok(None) if self.is_in_snapshot(&id, number) => {}
+            position => return position,
         }
+        let found = self.search(snapshot, id, number)?;
+        let has_searched_all = self.searched.as_ref().is_some_and(|search| search.last == self.on_disk);
+        if found.is_none() && has_searched_all && self.is_in_snapshot(&id, number) {
+            self.reader.mark_lost(&id, number);
+        }
+        Ok(found)
     }
 
     /// Whether the snapshot must have a message. That is not known if entries were added since.
@@ -183,8 +198,8 @@ impl Serving {
             self.reader.visit_messages(snapshot, self.on_disk, |position, message| {
                 found.extend(message.id().filter(is_wanted).map(|id| (id, position)));
             })?;
-            self.searched = Some(found);
+            self.searched = Some(Search { last: self.on_disk, found });
         }
-        Ok(self.searched.as_ref().and_then(|found| found.get(&(id, number)).copied()))
+        Ok(self.searched.as_ref().and_then(|search| search.found.get(&(id, number)).copied()))
     }
 }

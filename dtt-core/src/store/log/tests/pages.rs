@@ -3,7 +3,10 @@
 use std::fs;
 
 use super::*;
-use crate::store::formats::pages::{Commit, Walk};
+use crate::store::{
+    files::schema::{ENTRIES, POSITIONS},
+    formats::pages::{Commit, Walk},
+};
 
 const AUTHOR: SessionId = SessionId { author: [1; 32], session: 1, signed: false };
 const SIZE: usize = 1 << 20;
@@ -55,7 +58,7 @@ async fn a_page_number_behind_the_file_costs_only_the_entries_of_that_page() {
         .user_tables(&mut Walk::default())
         .unwrap()
         .into_iter()
-        .find(|it| it.0 == redb::TableHandle::name(&crate::store::files::schema::ENTRIES))
+        .find(|it| it.0 == redb::TableHandle::name(&ENTRIES))
         .unwrap();
     let mut walk = Walk::default();
     commit.rows::<std::io::Error>(entries, &mut walk, |_, _| Ok(())).unwrap();
@@ -74,4 +77,31 @@ async fn a_page_number_behind_the_file_costs_only_the_entries_of_that_page() {
         assert!((1..=4).contains(&missed.len()) && read.len() + missed.len() == COUNT as usize, "{read:?} {missed:?}");
         log.close().await.unwrap();
     }
+}
+
+/// Otherwise the log would confirm the message for good, and its author's `sync` would wait for a keeper to take it.
+#[tokio::test(start_paused = true)]
+async fn a_message_without_its_entry_and_its_position_is_no_longer_held_once_a_peer_has_asked_for_it() {
+    let folder = Folder::new("lost-rows");
+    let log = folder.open(SIZE).await;
+    (0..3).for_each(|number| assert!(log.add(message(AUTHOR, number))));
+    log.close().await.unwrap();
+    let position = (log.last() - 1).to_be_bytes();
+    let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
+    let remove = |writing: &redb::WriteTransaction| {
+        writing.open_table(ENTRIES)?.retain(|key, _| !key[4..].starts_with(&position))?;
+        Ok(writing.open_table(POSITIONS)?.retain(|_, value| value != position)?)
+    };
+    tables.database.checkpoint(remove).unwrap();
+    drop(tables);
+    let log = folder.open(SIZE).await;
+    for number in 0..3 {
+        assert_eq!(log.reader().holds(AUTHOR, number).await, number != 1);
+    }
+    assert_eq!(log.health().damaged, 1);
+    let log = reopened(&folder, log).await;
+    let session = log.index(|held| held.session(&AUTHOR).cloned()).unwrap();
+    assert_eq!(session.numbers, Ranges::of_all([(0, 1), (2, 3)]));
+    assert_eq!(session.never_taken(), Ranges::of(1, 2));
+    log.close().await.unwrap();
 }
