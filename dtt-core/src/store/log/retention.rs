@@ -51,6 +51,14 @@ impl Retention {
         times.for_each(|time| _ = time.unix_ms.get_or_insert(unix_ms));
     }
 
+    /// The wall clock has stepped forward by this much. The entries keep their ages.
+    pub(super) fn postpone(&mut self, step_ms: u64) {
+        let times = self.0.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
+        for time in times {
+            time.unix_ms = time.unix_ms.map(|unix_ms| unix_ms.saturating_add(step_ms));
+        }
+    }
+
     /// The position up to which entries are too old.
     pub(super) fn expired(&self, now: Time, keep_ms: u64) -> Option<u64> {
         self.0.iter().take_while(|mark| now.since(&mark.last) >= keep_ms).last().map(|mark| mark.position)

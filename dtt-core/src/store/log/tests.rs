@@ -312,6 +312,18 @@ async fn readers_are_told_if_both_copies_of_a_sessions_record_are_gone() {
 }
 
 #[tokio::test]
+async fn a_confirmed_step_of_the_clock_makes_no_entry_older() {
+    let folder = Folder::new("clock-step");
+    let log = folder.open(1 << 20).await;
+    // An earlier confirmation was 800 s behind the present clock.
+    log.lock().confirmed_ms = Some(log.read_clock() - 800_000);
+    assert!(log.add(message(session_id(1, 1), 0)));
+    log.confirm_clock(log.read_clock());
+    assert!(log.health().oldest.unwrap() < Duration::from_secs(400));
+    log.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn what_waits_for_the_disk_has_a_bound() {
     for (size, bound) in [(1, 1 << 20), (3 << 20, 3 << 20), (1 << 30, 16 << 20)] {
         let folder = Folder::new("pending");

@@ -433,6 +433,9 @@ impl Log {
     pub(crate) fn confirm_clock(&self, reading: u64) {
         if reading.abs_diff(self.read_clock()) < 1000 {
             let mut state = self.lock();
+            // Members accept a clock that is minutes ahead. While the process runs, such a step is no time that has passed.
+            let step_ms = state.confirmed_ms.map_or(0, |earlier| reading.saturating_sub(earlier));
+            state.progress.retention.postpone(step_ms);
             state.progress.retention.confirm(reading + self.running_ms());
             if state.confirmed_ms.replace(reading).is_none() {
                 self.work.notify_one();
