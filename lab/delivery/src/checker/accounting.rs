@@ -133,7 +133,7 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
         if keeps_all && kept.contains(id) && model.fits(own.member, id) && model.stays_valid(id) {
             return violation(4, id, "never came, although another log has it");
         }
-        if subscriber.was_told(id) || subscriber.has_lagged_for(model, id) {
+        if subscriber.accounts_for(id) || subscriber.has_lagged_for(model, id) {
             continue;
         }
         let (first, last) = (subscriber.numbers(id).next(), subscriber.numbers(id).next_back());

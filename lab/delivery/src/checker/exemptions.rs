@@ -125,11 +125,17 @@ impl Model<'_> {
             && is_first_event
     }
 
+    /// Whether the last harm to a log has replaced its file. Only then is it certain that a subscriber gets "all messages in the log".
+    pub(super) fn has_other_file(&self, process: usize) -> bool {
+        let harms = self.incidents_before(process).map(|it| it.harm);
+        let last = harms.filter(|harm| harm.is_to_whole_log() || harm.is_to_side_file()).last();
+        last == Some(Harm::Replaced) && !self.may_have_lost_index(process)
+    }
+
     /// guarantees.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
-    /// second time". That concerns messages that the log "had already trimmed".
+    /// second time". That concerns messages that the log "had already trimmed or lost".
     pub(super) fn may_have_lost_index(&self, process: usize) -> bool {
-        self.member(process).log.is_some_and(|log| !log.is_ample())
-            && self.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
+        self.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
     }
 
     /// guarantees.md: `log.size` "counts each message with 128 bytes of overhead". guarantees.md: `log.keep` "counts from when this node
@@ -159,6 +165,14 @@ impl Model<'_> {
         let sessions: BTreeSet<_> = trimmed.map(|id| (id.author, id.session)).collect();
         let unknown = self.trace.attempts.len() + usize::from(self.scenario.has(Feature::Unsigned));
         self.scenario.members[member].log.is_some_and(|log| !log.is_ample()) && sessions.len() + unknown > *limit
+    }
+
+    /// guarantees.md: a keeper confirms a trimmed message "until its log has forgotten the session".
+    pub(super) fn may_have_forgotten(&self, keeper: usize, id: &MessageId, at: Duration) -> bool {
+        let member = self.trace.processes[keeper].member;
+        self.trace.published[id].began + MIN_FORGOTTEN_AGE <= at
+            && self.may_have_trimmed(member, id, at)
+            && self.may_forget_trimmed(member, at)
     }
 
     /// guarantees.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`

@@ -75,7 +75,10 @@ fn was_confirmable(model: &Model<'_>, call: &Operation, id: &MessageId, stores: 
     let has_stored = |keeper: &usize| {
         let is_reached =
             trace.had_neighbor(process, *keeper, time.clone()) || model.asks(process, *keeper, id, time.clone());
-        model.member(*keeper).is_keeper() && model.has_had(*keeper, id, time.start) && is_reached
+        model.member(*keeper).is_keeper()
+            && model.has_had(*keeper, id, time.start)
+            && !model.may_have_forgotten(*keeper, id, time.end)
+            && is_reached
     };
     if others().filter(has_stored).count() >= stores.max(1) {
         return true;

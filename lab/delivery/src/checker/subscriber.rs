@@ -1,6 +1,11 @@
 //! What one subscriber has seen so far.
 
-use std::{collections::BTreeMap, fmt, ops::Range, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    ops::Range,
+    time::Duration,
+};
 
 use dtt_core::{EndpointId, MessageId};
 
@@ -12,6 +17,8 @@ pub(super) struct Subscriber {
     pub(super) process: usize,
     pub(super) has_cursor: bool,
     pub(super) got: BTreeMap<MessageId, Duration>,
+    /// What it had got when its log lost its index or a side file. These messages may come again, and need not.
+    pub(super) repeatable: BTreeSet<MessageId>,
     gaps: Vec<(EndpointId, u64, Range<u64>, Duration)>,
     /// When it was last told that it may have missed anything.
     pub(super) lagged: Option<Duration>,
@@ -39,7 +46,11 @@ impl Subscriber {
                     && (model.may_have_unknown_cursor(self.process, at) || model.may_have_lost_index(self.process))
                     && self.starts_over(model, later) =>
             {
-                *self = Self { lagged: Some(at), ..Self::new(self.process, true) };
+                let mut repeatable = BTreeSet::new();
+                if !model.has_other_file(self.process) {
+                    repeatable.extend(self.repeatable.iter().chain(self.got.keys()));
+                }
+                *self = Self { lagged: Some(at), repeatable, ..Self::new(self.process, true) };
             }
             Seen::Lagged | Seen::Overflow => self.lagged = Some(at),
             Seen::HistoryEnd => {}
@@ -47,7 +58,7 @@ impl Subscriber {
     }
 
     /// `Lagged` at the start of a process means an unknown cursor or a lost side file. Only after the former does a subscriber hear again of
-    /// messages that it has had, and then before the next process that begins with such a `Lagged`.
+    /// messages that it has had or passed, and then before the next process that begins with such a `Lagged`.
     fn starts_over(&self, model: &Model<'_>, later: &[(Duration, Seen)]) -> bool {
         let begins_anew = |process: usize| {
             let first = model.trace.processes[process].cursor.first();
@@ -57,7 +68,10 @@ impl Subscriber {
         let processes = processes.take_while(|process| !begins_anew(*process));
         let mut events = later.iter().chain(processes.flat_map(|process| &model.trace.processes[process].cursor));
         events.any(|(_, seen)| match seen {
-            Seen::Message { id, .. } => self.got.contains_key(id),
+            Seen::Message { id, late, .. } => {
+                let is_passed = self.numbers(id).next_back() > Some(id.number) && !model.is_unordered(self.process);
+                self.got.contains_key(id) || is_passed && !late
+            }
             Seen::Gap { author, session, numbers } => {
                 self.numbers(&MessageId::new(*author, *session, 0)).any(|number| numbers.contains(&number))
             }
@@ -92,7 +106,7 @@ impl Subscriber {
     }
 
     pub(super) fn accounts_for(&self, id: &MessageId) -> bool {
-        self.got.contains_key(id) || self.was_told(id)
+        self.got.contains_key(id) || self.repeatable.contains(id) || self.was_told(id)
     }
 
     /// The numbers that it got of a message's session.

@@ -223,6 +223,24 @@ fn sync_answers_for_a_message_from_before_the_join_once_an_earlier_one_has_come(
 }
 
 #[test]
+fn a_report_stands_for_a_message_that_all_others_hold_only_if_the_caller_has_a_fault() {
+    let missed = Seen::Gap { author: key(0), session: 1, numbers: 2..3 };
+    for (has_fault, report, is_violated) in
+        [(true, Some(&missed), false), (false, Some(&missed), true), (true, None, true)]
+    {
+        let mut run = Run::new(12, (0..2).map(message).chain(report.cloned())).with_keeper();
+        for sample in run.1.samples[11..30].iter_mut().filter(|_| has_fault) {
+            sample.components.remove(&1);
+            sample.neighbors.clear();
+        }
+        let (kind, time, outcome) = (OperationKind::Sync, seconds(20)..seconds(21), Outcome::Done);
+        run.1.operations.push(Operation { process: 1, kind, time, outcome });
+        let violations = super::check(&run.0, &run.1, &run);
+        assert_eq!(violations.iter().any(|it| it.contains("is missing after sync")), is_violated);
+    }
+}
+
+#[test]
 fn a_store_counts_when_the_disk_has_it() {
     let violated = |stores, end| {
         Run::correct().with_keeper().calling(OperationKind::Confirm(id(2), stores), end, Outcome::Done).violated()
@@ -358,6 +376,21 @@ fn the_messages_of_a_damaged_page_are_reported() {
     };
     assert_eq!(violated(&[message(0), Seen::Gap { author: key(0), session: 1, numbers: 1..2 }, message(2)]), NONE);
     assert_eq!(violated(&[message(0), message(2)]), ["guarantee 3"]);
+}
+
+#[test]
+fn after_damage_to_its_index_a_log_may_repeat_some_messages_behind_lagged() {
+    let violations = |harm, lagged: Option<Seen>| {
+        let cursor = lagged.into_iter().chain([message(2), Seen::HistoryEnd]).map(|seen| (seconds(55), seen)).collect();
+        let process = Process { cursor, reads_log: true, joined: Some(seconds(51)), ..Process::default() };
+        let mut run = Run::correct().with_keeper().with_incident(40, harm, None).restarting(process);
+        let first = &mut run.1.processes[1];
+        (first.reads_log, first.cursor, first.killed) = (true, first.plain.clone(), Some(seconds(39)));
+        super::check(&run.0, &run.1, &run).join("; ")
+    };
+    assert_eq!(violations(Harm::Page, Some(Seen::Lagged)), "");
+    assert!(violations(Harm::Page, None).contains("comes twice"));
+    assert!(violations(Harm::Entry, Some(Seen::Lagged)).contains("comes twice"));
 }
 
 #[test]

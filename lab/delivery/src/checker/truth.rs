@@ -187,9 +187,11 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
     };
     let keepers = model.reachable_keepers(*process, time.clone());
     let is_asked = |other: usize| trace.were_neighbors(*process, other, time.clone()) || keepers.contains(&other);
+    // guarantees.md lets a report stand for a message. A node that its neighbors refuse, as for its clock, has only that.
+    let is_excused = |id: &MessageId| was_reported(id) && !trace.was_sound(*process, time.clone());
     let was_obtainable = |id: &MessageId| {
         trace.living(time.clone()).any(|other| is_asked(other) && model.holds(other, id, time.clone()))
-            || model.is_everywhere(*process, id, time.clone())
+            || model.is_everywhere(*process, id, time.clone()) && !is_excused(id)
     };
     let id = trace.published.keys().find(|id| model.fits(own.member, id) && was_obtainable(id) && lacks(id))?;
     violation(7, id, "is missing after sync")

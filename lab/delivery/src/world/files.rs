@@ -101,7 +101,7 @@ impl World<'_> {
     /// Whether a member's node says that it cannot write its log, in which a page is damaged.
     pub(super) fn has_failing_log(&self, who: usize) -> bool {
         let open = self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
-        let has_damaged_page = lock(&self.trace).harms(who).any(|it| it.harm == Harm::Page);
+        let has_damaged_page = lock(&self.trace).harms(who).any(|it| matches!(it.harm, Harm::Page | Harm::Structure));
         has_damaged_page && open.is_some_and(|(_, topic)| topic.stats().store_failing > 0)
     }
 
