@@ -84,7 +84,7 @@ fn silent_loss(model: &Model<'_>, process: usize) -> Option<String> {
     violation(3, id, "is lost with a side file, and stored_damaged does not rise")
 }
 
-fn is_reported(read: &[Seen], id: &MessageId) -> bool {
+pub(super) fn is_reported(read: &[Seen], id: &MessageId) -> bool {
     read.iter().any(|seen| matches!(seen, Seen::Lagged) || seen.names(id))
 }
 

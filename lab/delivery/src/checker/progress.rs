@@ -44,7 +44,8 @@ fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
             was_confirmable(model, call, &id, stores).then_some("a held message is not confirmed")
         }
         (OperationKind::Sync, Outcome::Failed(_) | Outcome::LossOrTimeout) => {
-            let has_converged = call.time.start >= model.trace.settled;
+            // The calls of many leaves may fill a slow link again, since each of them then fetches the table of values.
+            let has_converged = call.time.start >= model.trace.settled && !model.trace.was_congested(call.time.clone());
             has_converged.then_some("sync gives no answer after convergence")
         }
         _ => None,

@@ -241,6 +241,17 @@ fn a_report_stands_for_a_message_that_all_others_hold_only_if_the_caller_has_a_f
 }
 
 #[test]
+fn sync_may_time_out_after_convergence_only_on_a_congested_link() {
+    for is_congested in [false, true] {
+        let mut run = Run::correct();
+        run.1.samples[100].is_congested = is_congested;
+        let (time, outcome) = (seconds(100)..seconds(120), Outcome::Failed(ErrorKind::Timeout));
+        run.1.operations.push(Operation { process: 1, kind: OperationKind::Sync, time, outcome });
+        assert_eq!(run.violated().is_empty(), is_congested);
+    }
+}
+
+#[test]
 fn a_store_counts_when_the_disk_has_it() {
     let violated = |stores, end| {
         Run::correct().with_keeper().calling(OperationKind::Confirm(id(2), stores), end, Outcome::Done).violated()

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use dtt_core::{ErrorKind, MessageId};
 
 use super::{
+    files,
     model::{MOMENT, Model, REACHABLE, before, ids},
     violation,
 };
@@ -270,6 +271,8 @@ fn false_holder(model: &Model<'_>) -> Option<String> {
     for (id, holders) in living().flat_map(|(_, answers)| &answers.holders) {
         for (holder, answers) in living().filter(|(it, _)| it.id.is_some_and(|it| holders.contains(&it))) {
             let holds = match model.scenario.members[holder.member].log {
+                // The log is read after the answer, and its damage may have spread since.
+                Some(_) if model.is_damaged(holder.member) && files::is_reported(&answers.stored, id) => true,
                 Some(_) => ids(&answers.stored).any(|it| it == *id),
                 None => {
                     ids(holder.plain.iter().map(|(_, seen)| seen)).any(|it| it == *id) || holder.id == Some(id.author)
