@@ -113,12 +113,18 @@ impl Topic {
         self.state() == Some(TopicState::Joined)
     }
 
-    /// The state of the topic; `None` when it is closed.
+    /// The state of the topic; `None` when it is closed. That is from the moment at which closing makes calls fail, so the log may still
+    /// be open. [`Topic::close`] waits for the log.
     pub fn state(&self) -> Option<TopicState> {
         match *self.inner.parts.subscribers.status().borrow() {
-            Status::Open(state) => Some(state),
-            Status::Closing | Status::Closed => None,
+            Status::Open(state) if !self.inner.parts.token.is_cancelled() => Some(state),
+            _ => None,
         }
+    }
+
+    /// Whether the topic's task has ended, and its log is closed.
+    fn has_ended(&self) -> bool {
+        !matches!(*self.inner.parts.subscribers.status().borrow(), Status::Open(_))
     }
 
     /// Waits until there is a neighbor, without a limit. Fails when the topic closes.

@@ -46,8 +46,7 @@ impl Topic {
 
     /// Whether the topic's task has paused and knows that all neighbors are gone, or has ended.
     pub(crate) fn is_at_rest(&self) -> bool {
-        self.state().is_none()
-            || self.inner.parts.membership.is_paused() && !self.inner.parts.membership.has_neighbors()
+        self.has_ended() || self.inner.parts.membership.is_paused() && !self.inner.parts.membership.has_neighbors()
     }
 
     /// Syncs this topic alone.

@@ -11,7 +11,7 @@ pub(crate) struct WeakTopic(Weak<Inner>);
 impl WeakTopic {
     pub(crate) fn upgrade(&self) -> Option<Topic> {
         let inner = self.0.upgrade()?;
-        Some(Topic { inner, first: Arc::default() }).filter(|topic| topic.state().is_some())
+        Some(Topic { inner, first: Arc::default() }).filter(|topic| !topic.has_ended())
     }
 }
 

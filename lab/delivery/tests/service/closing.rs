@@ -1,6 +1,6 @@
 //! How long closing takes, and what it has done by then.
 
-use dtt_core::{Event, Ticket};
+use dtt_core::{ErrorKind, Event, Ticket};
 use tokio::time::sleep;
 
 use crate::{machine::lock, script::*, world::*};
@@ -58,6 +58,32 @@ fn closing_waits_for_a_slow_disk_beyond_its_time_and_then_has_the_log() {
             assert_eq!(Vec::from_iter(lock(&machine.disk).paths().cloned()), [std::path::Path::new("/log")]);
             lock(&machine.disk).is_slow = false;
             assert_eq!(machine.durable(&member.ticket()).await, [0, 1, 2, 3, 4]);
+        }
+    });
+}
+
+#[test]
+fn a_topic_has_no_state_once_closing_has_made_a_call_fail() {
+    simulate(async |mut world| {
+        for whole_node in [true, false] {
+            let machine = Machine::new(&mut world);
+            let member = machine.found().await;
+            // The slow disk keeps the log open for a while.
+            lock(&machine.disk).is_slow = true;
+            let publishing = member.call(|topic| async move {
+                loop {
+                    if let Err(error) = topic.broadcast("hello").await {
+                        return (error.kind(), topic.state());
+                    }
+                    sleep(seconds(0.001)).await;
+                }
+            });
+            let closing = async {
+                sleep(seconds(0.1)).await;
+                member.close(whole_node).await
+            };
+            let (failure, _) = tokio::join!(publishing, closing);
+            assert_eq!(failure, (ErrorKind::Closed, None));
         }
     });
 }
