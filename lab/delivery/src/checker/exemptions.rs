@@ -60,7 +60,7 @@ impl Model<'_> {
     /// guarantees.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// guarantees.md has an error for "Both copies of the list in a `state_dir` are damaged".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
-        let count = |harms: &[Harm]| self.incidents_before(process).filter(|it| harms.contains(&it.harm)).count();
+        let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
         error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure, Harm::Page]) > 0
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
@@ -121,7 +121,7 @@ impl Model<'_> {
     pub(super) fn may_have_unknown_cursor(&self, process: usize, at: Duration) -> bool {
         let own = &self.trace.processes[process];
         let is_first_event = own.cursor.first().is_some_and(|(first, _)| *first == at);
-        self.incidents_before(process).any(|it| it.harm.is_to_whole_log() || it.harm.is_to_side_file())
+        self.incidents_until_open(process).any(|it| it.harm.is_to_whole_log() || it.harm.is_to_side_file())
             && is_first_event
     }
 
@@ -135,7 +135,7 @@ impl Model<'_> {
     /// guarantees.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
     /// second time". That concerns messages that the log "had already trimmed or lost".
     pub(super) fn may_have_lost_index(&self, process: usize) -> bool {
-        self.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
+        self.incidents_until_open(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
     }
 
     /// guarantees.md: `log.size` "counts each message with 128 bytes of overhead". guarantees.md: `log.keep` "counts from when this node
@@ -173,6 +173,13 @@ impl Model<'_> {
         self.trace.published[id].began + MIN_FORGOTTEN_AGE <= at
             && self.may_have_trimmed(member, id, at)
             && self.may_forget_trimmed(member, at)
+    }
+
+    /// guarantees.md: "A paused node dials no keeper", so it cannot find out that a listed one is gone.
+    pub(super) fn may_await_resume(&self, process: usize, keeper: usize, time: Range<Duration>) -> bool {
+        let trace = self.trace;
+        let is_paused = |sample: &Sample| sample.paused_neighbors.iter().any(|(paused, _)| *paused == process);
+        trace.processes[keeper].id != trace.processes[process].id && trace.during(time).iter().any(is_paused)
     }
 
     /// guarantees.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`

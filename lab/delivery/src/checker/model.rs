@@ -105,6 +105,13 @@ impl<'a> Model<'a> {
         self.trace.incidents.iter().filter(move |it| it.member == member && it.next_process <= process)
     }
 
+    /// What a process may have found when it opened its files. Opening takes time, so that includes what happened during its join.
+    pub(super) fn incidents_until_open(&self, process: usize) -> impl Iterator<Item = &'a Incident> {
+        let opened = self.trace.processes[process].opened.unwrap_or(Duration::MAX);
+        let during_join = self.trace.incidents.iter().filter(move |it| it.process == Some(process) && it.at <= opened);
+        self.incidents_before(process).chain(during_join)
+    }
+
     /// Whether a member's log keeps whatever it gets.
     pub(super) fn keeps_all(&self, member: usize) -> bool {
         self.is_intact(member) && self.scenario.members[member].log.is_some_and(|log| log.is_ample())

@@ -85,7 +85,11 @@ fn was_confirmable(model: &Model<'_>, call: &Operation, id: &MessageId, stores: 
         return true;
     }
     let own = trace.processes[process].member;
-    let is_other_keeper = |it: usize| trace.processes[it].member != own && model.member(it).is_keeper();
+    // An earlier process of this member is gone, but may be listed under another key.
+    let is_other_keeper = |it: usize| {
+        let may_live = trace.processes[it].member != own || model.may_await_resume(process, it, time.clone());
+        may_live && model.member(it).is_keeper()
+    };
     if stores > 0 || others().any(is_other_keeper) {
         return false;
     }

@@ -405,6 +405,37 @@ fn after_damage_to_its_index_a_log_may_repeat_some_messages_behind_lagged() {
 }
 
 #[test]
+fn a_side_file_that_is_lost_during_the_join_may_make_the_cursor_unknown() {
+    for (opened, is_violated) in [(53, false), (51, true)] {
+        let cursor = [Seen::Lagged, message(2), Seen::HistoryEnd].map(|seen| (seconds(55), seen)).into();
+        let process = Process { cursor, reads_log: true, joined: Some(seconds(54)), ..Process::default() };
+        let mut run = Run::correct().with_keeper().with_incident(52, Harm::SideFileGone, Some(2)).restarting(process);
+        run.1.incidents[0].next_process = 3;
+        run.1.processes[2].opened = Some(seconds(opened));
+        let first = &mut run.1.processes[1];
+        (first.reads_log, first.cursor, first.killed) = (true, first.plain.clone(), Some(seconds(39)));
+        let violations = super::check(&run.0, &run.1, &run);
+        assert_eq!(violations.iter().any(|it| it.contains("comes twice")), is_violated);
+    }
+}
+
+#[test]
+fn only_a_paused_author_may_wait_for_the_keeper_that_it_was_under_another_key() {
+    for (is_paused, earlier_key, is_violated) in [(true, 2, false), (false, 2, true), (true, 0, true)] {
+        let mut run = Run::correct().calling(OperationKind::Confirm(id(2), 0), 30, Outcome::Failed(ErrorKind::Timeout));
+        run.0.members[0].log = Some(Log::default());
+        run.1.processes.push(Process { id: Some(key(earlier_key)), killed: Some(seconds(0)), ..Process::default() });
+        if is_paused {
+            for sample in &mut run.1.samples[10..40] {
+                sample.paused_neighbors = std::mem::take(&mut sample.neighbors);
+            }
+        }
+        let violations = super::check(&run.0, &run.1, &run);
+        assert_eq!(violations.iter().any(|it| it.contains("is not confirmed")), is_violated);
+    }
+}
+
+#[test]
 fn a_log_without_its_list_serves_nobody_until_the_owner_supplies_one() {
     let restarted = |harm, process| {
         let process = Process { recovered: Some((0..3).map(message).collect()), ..process };

@@ -21,6 +21,23 @@ fn a_paused_author_gets_its_confirmation() {
     });
 }
 
+#[test]
+fn a_paused_author_learns_only_after_resuming_that_the_listed_keeper_is_gone() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let reader = world.peer().await.meet(&keeper).await;
+        sleep(seconds(10.0)).await;
+        keeper.kill();
+        let author = world.peer().await.meet(&reader).await;
+        sleep(seconds(0.2)).await;
+        author.set_paused(true).await;
+        let id = post(&author, "paused").await;
+        assert_eq!(confirm(&author, id, 0).await, Err(ErrorKind::Timeout));
+        author.set_paused(false).await;
+        assert_eq!(confirm(&author, id, 0).await, Ok(()));
+    });
+}
+
 /// A Have has room for 64 ranges.
 #[test]
 fn each_message_has_its_own_answer_however_many_gaps_the_keeper_has() {
