@@ -86,7 +86,13 @@ impl Index {
         // A program gets what it published in earlier runs only as history.
         let since = if id.author == self.own.author && !self.wants_history() { Millis::MAX } else { self.window.since };
         let Some(session) = self.sessions.get_mut(id).filter(|it| !it.positions.has_emitted()) else { return };
+        let earlier_floor = session.positions.floor();
         session.positions.set_floor(session.timeline.end_at(since), has_log);
+        // Without `delivery.in_order`, these messages may have gone to the log alone. Live subscribers are owed them now.
+        let included = session.positions.floor().min(earlier_floor)..earlier_floor;
+        for (_, (_, slot)) in session.waiting.extract_if(included, |_, (_, slot)| matches!(slot, Slot::Delivered)) {
+            self.waiting_bytes -= slot.size();
+        }
         if !has_log && self.phase > Phase::Joining {
             let kept = session.waiting.split_off(&session.positions.floor());
             for (_, slot) in std::mem::replace(&mut session.waiting, kept).values() {

@@ -340,6 +340,21 @@ fn gossip_lowers_the_floor_only_before_the_first_delivery_and_not_for_what_the_l
 }
 
 #[test]
+fn without_order_a_lowered_floor_brings_what_only_the_log_has_got() {
+    let (log, id) = (new_log(), session(2));
+    let mut index = live_with(&DeliveryConfig::builder().in_order(false).build(), Some(&log));
+    index.hear(10, &claim(id, 4, 9000));
+    for number in [0, 2, 3] {
+        index.fetch(10, id, number);
+    }
+    assert_eq!(index.events(), "");
+    index.gossip(10, id, 1);
+    assert_eq!(index.wanted(&id), span(2, 4));
+    assert_eq!([3, 2].map(|number| index.fetch(10, id, number)), [true, true]);
+    assert_eq!(index.events(), "replayed 1, replayed 3, replayed 2");
+}
+
+#[test]
 fn a_second_message_under_one_number_is_counted_and_freezes_the_last_field() {
     for (id, contradictions, last) in [(session(2), 1, 0), (SessionId { signed: false, ..session(2) }, 0, 2)] {
         let mut index = live();
