@@ -45,6 +45,7 @@ impl World<'_> {
                 helped = Instant::now();
                 self.replace_failing_logs();
                 self.supply_list();
+                self.supply_owners_address();
                 for pair in components.windows(2) {
                     // Only the first member is sure to be reachable.
                     let pair = match self.scenario.nats.is_empty() {
@@ -87,6 +88,17 @@ impl World<'_> {
         self.start(0);
         if let Some(source) = source {
             self.command(0, Command::Join(source));
+        }
+    }
+
+    /// logs.md: "If the node can reach the owner, it fetches the list from the owner". The simulated network cannot look up an address.
+    fn supply_owners_address(&mut self) {
+        let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
+        let Some((owner, _)) = open(0) else { return };
+        let lacks_list = |who: &usize| open(*who).is_some_and(|(_, topic)| topic.lacks_access_list());
+        let members: Vec<usize> = (1..self.machines.len()).filter(lacks_list).collect();
+        for who in members {
+            self.command(who, Command::Join(owner.addr()));
         }
     }
 
