@@ -436,6 +436,27 @@ fn only_a_paused_author_may_wait_for_the_keeper_that_it_was_under_another_key() 
 }
 
 #[test]
+fn sync_waits_for_a_keeper_to_take_earlier_messages_unless_its_file_is_gone() {
+    for (harm, is_violated) in [(Harm::State, true), (Harm::Overwritten, false)] {
+        let mut run = Run::new(12, []).with_keeper().with_incident(5, harm, Some(1));
+        run.0.members[0].log = Some(Log::default());
+        run.1.processes[0].killed = Some(seconds(20));
+        let recovered = Some((0..3).map(message).collect());
+        run.1.processes.push(Process { id: Some(key(0)), started: seconds(30), recovered, ..Process::default() });
+        for sample in &mut run.1.samples[30..] {
+            sample.components = [(1, 1), (2, 1)].into();
+            sample.neighbors = [(1, 2)].into();
+        }
+        for (at, outcome) in [(50, Outcome::Loss), (60, Outcome::Done)] {
+            let time = seconds(at)..seconds(at + 1);
+            run.1.operations.push(Operation { process: 2, kind: OperationKind::Sync, time, outcome });
+        }
+        let violations = super::check(&run.0, &run.1, &run);
+        assert_eq!(violations.iter().any(|it| it.contains("leaves the keepers without it")), is_violated);
+    }
+}
+
+#[test]
 fn a_log_without_its_list_serves_nobody_until_the_owner_supplies_one() {
     let restarted = |harm, process| {
         let process = Process { recovered: Some((0..3).map(message).collect()), ..process };

@@ -148,7 +148,9 @@ fn unanswered<'a>(model: &'a Model<'a>, call: &'a Operation) -> impl Iterator<It
 fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
     let (trace, end) = (model.trace, call.time.end);
     let is_near = |it: &usize| model.may_seem_connected(call.process, *it, end);
-    let keepers: Vec<usize> = keepers(model, call).into_iter().filter(is_near).collect();
+    // guarantees.md: after the loss of its log's file, "the node stores and confirms no messages".
+    let has_file = |it: &usize| !trace.is_detached(*it, end);
+    let keepers: Vec<usize> = keepers(model, call).into_iter().filter(is_near).filter(has_file).collect();
     // The catch-up has ended with somebody.
     let mut others = trace.living(Duration::ZERO..end).filter(|it| *it != call.process).filter(is_near);
     let has_reached_keeper = others.all(|it| keepers.contains(&it))
