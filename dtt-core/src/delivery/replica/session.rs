@@ -81,6 +81,8 @@ pub(super) struct Session {
     pub(super) is_measured: bool,
     /// Whether a Have has told the session's age and its predecessor. Until then, its messages wait, and it has no Have of its own.
     pub(super) is_announced: bool,
+    /// Whether only a later session has named its end. The age of its last messages is then unknown.
+    pub(super) is_undated: bool,
     pub(super) author_has_log: Option<bool>,
     /// The number and the end of the author's session before this one.
     pub(super) previous: Option<(u64, u64)>,
@@ -119,6 +121,12 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn end(&self) -> u64 {
         self.timeline.end()
+    }
+
+    /// Whether the index can tell if its subscribers are owed the messages before `end`.
+    pub(super) fn has_ages_until(&self, end: u64) -> bool {
+        let dated_end = if self.is_undated { self.positions.proven() } else { self.end() };
+        dated_end >= end
     }
 
     /// The messages before this number are from before the first meeting with a peer. What gossip brings around that time is live,

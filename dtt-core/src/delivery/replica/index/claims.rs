@@ -104,13 +104,24 @@ impl Index {
         let was_measured = session.is_measured;
         let was_pending = session.is_pending();
         let is_correction = merge(session, now, have);
-
-        if !was_announced && self.forgotten.is_some() && may_have_been_dropped(session, &window, last) {
-            self.outputs.push_back(Output::Lagged);
+        if end >= known_end {
+            session.is_undated = false;
         }
+
+        let mut may_lose_messages =
+            !was_announced && self.forgotten.is_some() && may_have_been_dropped(session, &window, last);
         if is_caught_up && !session.is_measured && end > known_end && id.author != self.own.author {
             // No wrong clock hides a message from a member with a log.
-            session.positions.pin(session.positions.next());
+            let next = session.positions.next();
+            if self.dropped_until.is_none() {
+                session.positions.pin(next);
+            } else if !session.positions.has_emitted() {
+                // The subscribers may have had this session before the index dropped it, so no report may name its old messages.
+                may_lose_messages |= session.timeline.end_at(window.since) > next;
+            }
+        }
+        if may_lose_messages {
+            self.outputs.push_back(Output::Lagged);
         }
         if last > window.log_start && !session.is_owed_to_log {
             session.is_owed_to_log = true;
@@ -151,6 +162,7 @@ impl Index {
         let session = self.sessions.entry(id).or_default();
         session.timeline.note(end, session.timeline.last().map_or(now - MAX_AGE as Millis, |last| last + 1));
         session.is_announced = true;
+        session.is_undated = true;
         session.positions.await_until(end);
         session.active_at = now;
         session.author_has_log = author_has_log;

@@ -95,9 +95,17 @@ impl Replica {
         let own_from = self.own_from();
         // The time of the newest session that the peer has dropped, if this node does not know that session.
         let forgotten = hello.forgotten.filter(|_| self.takes_messages());
-        let forgotten = forgotten.filter(|(id, end, _)| self.index.sessions.get(id).is_none_or(|it| it.end() < *end));
+        let is_known = |id, end| self.index.sessions.get(&id).is_some_and(|it| it.has_ages_until(end));
+        let forgotten = forgotten.filter(|(id, end, _)| !is_known(*id, *end));
         let forgotten = forgotten.map(|(id, _, age)| (id, self.now - age as Millis));
         let window = self.index.window;
+        // This holds for a watch that has ended too, since its last Haves still enter the index.
+        if let Some((id, at)) = forgotten
+            && at > window.met.max(window.since)
+            && self.reported_lag.replace(id) != Some(id)
+        {
+            self.index.outputs.push_back(Output::Lagged);
+        }
         let stamp = self.links.tick();
         let Some(link) = self.watched(task) else { return };
         link.state = LinkState::Reconciling;
@@ -120,12 +128,6 @@ impl Replica {
         self.retain_messages_for(task.peer);
         self.is_mixed |= hello.keeper.is_none();
         self.directory.expire(self.unix_ms());
-        if let Some((id, at)) = forgotten
-            && at > window.met.max(window.since)
-            && self.reported_lag.replace(id) != Some(id)
-        {
-            self.index.outputs.push_back(Output::Lagged);
-        }
         if misses_a_call {
             self.renew_watch(task.peer);
         }

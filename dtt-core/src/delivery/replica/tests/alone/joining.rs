@@ -171,6 +171,28 @@ fn a_log_that_was_away_gets_lagged_if_its_keepers_have_dropped_a_session_of_that
 }
 
 #[test]
+fn a_dropped_session_counts_as_missed_if_only_its_successor_has_named_it() {
+    let (dropped, later) = (session_at(2, 1000), session_at(2, 2000));
+    for (has_have, trace) in [(false, "5000 Lagged"), (true, "")] {
+        let mut node = Node::joined(defaults(), Some(new_log()), PLAIN);
+        node.until(5000).have(1, Have { previous: Some((dropped.session, 1)), ..claim(later, 1, 3000) });
+        if has_have {
+            node.have(1, claim(dropped, 1, 4000));
+        }
+        node.meet(3, Hello { forgotten: Some((dropped, 1, 4000)), ..PLAIN });
+        assert_eq!(node.trace_of(&["Lagged"]), trace);
+    }
+}
+
+#[test]
+fn a_watch_that_has_ended_still_reports_a_dropped_session() {
+    let mut node = Node::plain();
+    node.until(5000).set_neighbor(3, true).request(3);
+    node.end_watch(3).send(3, Update::Hello(Hello { forgotten: Some((session(2), 1, 4000)), ..PLAIN }));
+    assert_eq!(node.trace_of(&["Lagged"]), "5000 Lagged");
+}
+
+#[test]
 fn only_a_keeper_that_stops_while_it_reconciles_makes_a_history_partial() {
     for (hello, is_reconciled, trace) in [
         (KEEPER, false, "1300 Lagged, 1300 HistoryEnd"),
