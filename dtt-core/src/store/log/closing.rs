@@ -78,7 +78,7 @@ impl Log {
     }
 
     /// Waits until the writer has acted on the present status.
-    async fn next_step(&self) {
+    pub(super) async fn next_step(&self) {
         let begun = self.status.borrow().attempts;
         self.work.notify_one();
         let _ = self.status().wait_for(|status| status.commits > begun || status.is_closed).await;

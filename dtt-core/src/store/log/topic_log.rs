@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::join;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::sync::{Notify, Semaphore, watch};
 
@@ -351,6 +352,15 @@ impl Log {
         // Ignore a failure of the commit in progress: disk space may have been freed since it began.
         let attempts = self.status.borrow().attempts;
         self.flush_after(attempts).await
+    }
+
+    /// Like `flush`, but the writer also checks the files if nothing is left to write. What was written may be in a file that is gone.
+    pub(crate) async fn flush_and_check_files(&self) -> Result<()> {
+        let ((), flushed) = join(self.next_step(), self.flush()).await;
+        match &self.status.borrow().failure {
+            Some(failure @ StoreError::Replaced { .. }) => Err(self.error(failure)),
+            _ => flushed,
+        }
     }
 
     /// Like `flush`, but ignores failures of the first `commits` commits.

@@ -28,6 +28,23 @@ fn each_flush_survives_a_loss_of_power_also_after_earlier_crashes() {
 }
 
 #[test]
+fn a_flush_with_nothing_to_write_still_notices_a_lost_file() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let member = machine.found().await;
+        member.publish(numbered(0..3, 4)).await;
+        tokio::time::sleep(seconds(5.0)).await;
+        lock(&machine.disk).delete("/log-wal".as_ref());
+        flush(&member).await.unwrap();
+        assert_eq!(machine.durable(&member.ticket()).await, [0, 1, 2]);
+
+        tokio::time::sleep(seconds(5.0)).await;
+        lock(&machine.disk).delete("/log".as_ref());
+        assert!(flush(&member).await.is_err());
+    });
+}
+
+#[test]
 fn a_flush_fails_if_the_disk_refuses_it() {
     simulate(async |mut world| {
         let machine = Machine::new(&mut world);
