@@ -32,7 +32,7 @@ use crate::{
     store::Begun,
     wire::v2::{
         Detached, Envelope,
-        replication::{AwaitStored, Frame, GetHave, Have, Update, Want},
+        replication::{AwaitStored, Frame, GetHave, Have, Update, Want, Watch},
     },
 };
 
@@ -85,6 +85,8 @@ impl Client {
 
     async fn follow(&self, is_neighbor: bool, mut rounds: mpsc::UnboundedReceiver<()>) -> Result<(), StreamError> {
         let Self { delivery, control, task, .. } = self;
+        // The request has a digest of the whole index, which a failed dial would waste.
+        control.connect_for::<Watch>(self.peer).await?;
         let mut clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
         let (mut opener, watch) = delivery.update(|replica| Opener::new(replica, *task, is_neighbor));
         let (follow_ups, queue) = mpsc::unbounded_channel();

@@ -91,7 +91,8 @@ const MAX_ENVELOPE: usize = 1 << 20;
 impl FrameRequest for Watch {
     const KIND: u8 = 7;
     const NAME: &str = "watch";
-    const POLICY: Policy = Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), ..Policy::BULK };
+    const POLICY: Policy =
+        Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), keeps_connection: true, ..Policy::BULK };
 }
 
 impl FrameRequest for Want {

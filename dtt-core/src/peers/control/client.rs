@@ -65,7 +65,7 @@ impl Control {
         follow_up: Option<FollowUpQueue>,
     ) -> Result<Response, StreamError> {
         let log = move |error: &StreamError| R::log_failure(peer, error);
-        let connection = self.connect(peer, R::POLICY).await.inspect_err(log)?;
+        let connection = self.connect_for::<R>(peer).await?;
         let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
         let follow_up = follow_up.map(|queue| (send, queue));
         let exchange = Exchange {
@@ -78,6 +78,11 @@ impl Control {
             _open_stream: self.peers.usage().stream(&connection),
         };
         Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
+    }
+
+    /// Waits for the connection that [`Control::call`] will use, for a request that is costly to make.
+    pub(crate) async fn connect_for<R: ControlRequest>(&self, peer: EndpointId) -> Result<Connection, StreamError> {
+        self.connect(peer, R::POLICY).await.inspect_err(|error| R::log_failure(peer, error))
     }
 
     /// Sends a request on a given connection, for a caller that handles both directions of the stream itself.

@@ -183,3 +183,37 @@ fn the_haves_of_many_busy_authors_are_paced() {
         assert!(each < 200, "{each} bytes for each delivery");
     });
 }
+
+#[test]
+fn a_watch_of_a_keeper_that_is_no_neighbor_keeps_its_connection() {
+    simulate(async |mut world| {
+        let [host] = world.swarm().await;
+        let job = world.peer().await.meet_with(&host, job()).await;
+        sleep(seconds(60.0)).await;
+        let keeper = Machine::new(&mut world).meet(&host).await;
+        sleep(seconds(60.0)).await;
+        let id = post(&job, "waits for a second keeper").await;
+        let _waits = job.call(move |topic| async move { topic.confirm(id, 2, LONG).await });
+        sleep(seconds(10.0)).await;
+        assert!(!job.topic.neighbors().contains(&keeper.id()));
+        let (_, connections) = cost_of(&mut world, async |_| sleep(seconds(100.0)).await).await;
+        assert_eq!(connections, 0);
+    });
+}
+
+#[test]
+fn a_failed_dial_costs_no_visit_to_the_sessions() {
+    simulate(async |mut world| {
+        let (machine, other) = (Machine::new(&mut world), Machine::new(&mut world));
+        let author = keeper_of_sessions(&machine, 0..50, 4).await;
+        let keeper = other.meet(&author).await;
+        assert!(sync(&keeper).await);
+        keeper.kill();
+        sleep(seconds(60.0)).await;
+        let id = post(&author, "waits for the keeper").await;
+        let steps = || machine.network.reached()["index step"];
+        let before = steps();
+        assert!(confirm(&author, id, 1).await.is_err());
+        assert!(steps() - before < 50, "{} steps", steps() - before);
+    });
+}
