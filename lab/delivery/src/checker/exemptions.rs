@@ -76,6 +76,11 @@ impl Model<'_> {
         self.trace.processes[process].closed.is_some() && !self.scenario.has(Feature::FullDisk)
     }
 
+    /// guarantees.md has an error for "The owner's disk is full".
+    pub(super) fn has_full_disk(&self, member: usize) -> bool {
+        self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::FullDisk(who, true) if *who == member))
+    }
+
     /// guarantees.md: "On a slow disk, that can take longer than `close_timeout`."
     pub(super) fn has_slow_disk(&self, member: usize) -> bool {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SlowDisk(who, true) if *who == member))
@@ -92,8 +97,8 @@ impl Model<'_> {
         })
     }
 
-    /// guarantees.md: a node notices the loss of its log's file "at its next write to the log, or within 30 s if it writes
-    /// nothing. It then withdraws its confirmations".
+    /// guarantees.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise
+    /// within 30 s. It then withdraws its confirmations".
     pub(super) fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let samples = self.trace.during(before(at, NOTICING + REACHABLE));
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)

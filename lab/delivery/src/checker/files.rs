@@ -34,9 +34,13 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
 fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
     let (kind, error) = model.trace.processes[process].join_error.as_ref()?;
     let is_removed = *kind == ErrorKind::Refused && model.is_removed(process, Duration::MAX);
-    // guarantees.md has these three errors for a node that joins with an invitation.
-    let is_turned_away = model.member(process).conduct == Conduct::Guest
-        && matches!(kind, ErrorKind::Refused | ErrorKind::NotAMember | ErrorKind::Lost);
+    // guarantees.md has these errors for a node that joins with an invitation.
+    let is_error_of_guests = match kind {
+        ErrorKind::Refused | ErrorKind::NotAMember | ErrorKind::Lost => true,
+        ErrorKind::System => model.has_full_disk(0) && error.contains("owner's disk"),
+        _ => false,
+    };
+    let is_turned_away = model.member(process).conduct == Conduct::Guest && is_error_of_guests;
     (!is_removed && !is_turned_away && !model.may_be_unusable(process, error))
         .then(|| format!("files: a join fails with \"{error}\""))
 }

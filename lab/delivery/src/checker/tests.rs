@@ -6,7 +6,7 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey, Ticket}
 
 use crate::{
     disks::{Audit, Contents, Table},
-    scenario::{Conduct, Invitation, Log, Member, Scenario},
+    scenario::{Conduct, Invitation, Log, Member, Scenario, Step},
     trace::{
         Answers, Harm, Incident, List, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen,
         Trace,
@@ -484,6 +484,19 @@ fn a_log_opens_without_its_side_files_and_closes_as_one_file() {
     let (closing, closed) = (Some(seconds(60)), Some(seconds(61)));
     let scattered = Process { closing, closed, leaves_side_files: true, ..Process::default() };
     assert_eq!(Run::correct().restarting(scattered).violated(), ["files"]);
+}
+
+#[test]
+fn a_guest_may_fail_for_a_full_disk_only_if_that_is_the_owners() {
+    let violated = |full: usize| {
+        let join_error = Some((ErrorKind::System, "the owner's disk does not take the change".to_owned()));
+        let mut run = Run::correct().restarting(Process { join_error, ..Process::default() });
+        run.0.members[1].conduct = Conduct::Guest;
+        run.0.steps.push((seconds(40), Step::FullDisk(full, true)));
+        run.violated()
+    };
+    assert_eq!(violated(0), NONE);
+    assert_eq!(violated(1), ["files"]);
 }
 
 #[test]
