@@ -360,9 +360,13 @@ impl Program {
         lock(&self.trace).processes[self.process].interrupted = Some(self.start.elapsed());
     }
 
+    /// A process that is killed in the middle of a write runs on until it next waits. No program would see the results of that time.
+    fn is_killed(&self) -> bool {
+        self.host.status() == Status::Killed
+    }
+
     fn note(&self, kind: OperationKind, began: Duration, outcome: Outcome) {
-        // A process that is killed in the middle of a write runs on until it next waits, and no program would see that.
-        if self.host.status() == Status::Killed {
+        if self.is_killed() {
             return;
         }
         let time = began..self.start.elapsed();

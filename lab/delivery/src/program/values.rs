@@ -96,6 +96,9 @@ impl Program {
             Some(content) => topic.set_with(key, content, options).await,
             None => topic.delete_with(key, options).await,
         };
+        if self.is_killed() {
+            return;
+        }
         let has_happened = match &result {
             Ok(()) => Some(true),
             Err(Error::ValueTimeout { is_written, .. }) => Some(*is_written),

@@ -10,7 +10,6 @@ use crate::{
         model::{MOMENT, REACHABLE, before},
         progress::PROGRESS,
     },
-    scenario::Step,
     trace::{Operation, OperationKind, Outcome},
     values::{Occasion, Reading},
 };
@@ -46,7 +45,6 @@ fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
     if is_reader && write.has_happened == Some(true) {
         return Some("values 9: a reader writes".to_owned());
     }
-    let has_disk_fault = |(_, step): &(_, Step)| matches!(step, Step::FullDisk(who, _) if *who == own.member);
     let is_wrong = match write.outcome? {
         Outcome::Done => {
             let stores = write.stores.filter(|_| model.are_correct())?;
@@ -54,7 +52,7 @@ fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
         }
         // Its own lies, such as a wrong proof of membership, make the others refuse it.
         _ if model.member(process).is_faulty => false,
-        _ if !model.is_intact(own.member) || model.scenario.steps.iter().any(has_disk_fault) => false,
+        _ if !model.is_intact(own.member) || model.has_full_disk(own.member) => false,
         Outcome::Failed(ErrorKind::Refused) => !is_reader && !lacks_room(values, number),
         Outcome::Failed(ErrorKind::Timeout) => {
             let neighbors = steady_neighbors(values, process, time.end);
