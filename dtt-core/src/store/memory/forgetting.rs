@@ -10,6 +10,9 @@ use crate::{
     wire::v2::replication::MAX_AGE,
 };
 
+/// So many of this node's own sessions are remembered in addition, until `sync` has reported their lost messages.
+const MAX_UNREPORTED: usize = 1024;
+
 impl Coverage {
     /// A time in the future shows that the clock was set back. It must not make the log refuse every new message.
     pub(crate) fn horizon(&self, now: Millis) -> Option<Millis> {
@@ -59,13 +62,22 @@ impl Held {
         !unreported.is_empty()
     }
 
-    /// The sessions without entries, each with the time that the horizon has to cover. The oldest comes first.
+    /// The sessions without entries that may be forgotten, each with the time that the horizon has to cover. The oldest comes first.
     pub(crate) fn empty_sessions(&self) -> Vec<(Millis, SessionId)> {
         let mut empty = Vec::new();
+        let mut unreported = Vec::new();
         for (id, session) in self.sessions.iter().filter(|(_, session)| session.is_emptied()) {
             let stamped = as_time(id.session.max(session.annex.sent_ms));
-            empty.push((session.annex.timeline.last().map_or(stamped, |published| published.max(stamped)), *id));
+            let time = session.annex.timeline.last().map_or(stamped, |published| published.max(stamped));
+            if session.has_unconfirmed_for_sync() {
+                unreported.push((time, *id));
+            } else {
+                empty.push((time, *id));
+            }
         }
+        unreported.sort_unstable();
+        unreported.truncate(unreported.len().saturating_sub(MAX_UNREPORTED));
+        empty.extend(unreported);
         empty.sort_unstable();
         empty
     }
@@ -88,4 +100,36 @@ impl Held {
 
 fn as_time(unix_ms: u64) -> Millis {
     unix_ms.min(MAX_AGE) as Millis
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{base::ranges::Ranges, store::proto::Receipts};
+
+    /// Each session had two messages, which are trimmed.
+    fn forgettable(receipts: impl IntoIterator<Item = Receipts>) -> Vec<u64> {
+        let mut held = Held::default();
+        for (session, receipts) in (0..).zip(receipts) {
+            let session = held.sessions.entry(SessionId { author: [1; 32], session, signed: true }).or_default();
+            session.trim(0, 2, 1);
+            session.annex.receipts = receipts;
+        }
+        held.empty_sessions().iter().map(|(_, id)| id.session).collect()
+    }
+
+    #[test]
+    fn the_newest_1024_sessions_stay_whose_lost_messages_sync_has_yet_to_report() {
+        let own = |answered| Receipts { answered: Some(answered), ..Receipts::default() };
+        let receipts = [
+            Receipts::default(),
+            own(2),
+            own(1),
+            Receipts { stored: Ranges::of(0, 1), ..own(0) },
+            Receipts { stored: Ranges::of(0, 1), delivered: Ranges::of(1, 2), ..own(0) },
+        ];
+        assert_eq!(forgettable(receipts), [0, 1, 4]);
+        assert_eq!(forgettable(vec![own(0); 1024]), [0; 0]);
+        assert_eq!(forgettable(vec![own(0); 1025]), [0]);
+    }
 }

@@ -227,6 +227,13 @@ impl Session {
         self.tombstones.last().map(|last| last.position)
     }
 
+    /// Whether the next `sync` answers for a message of this session that nobody has confirmed.
+    pub(crate) fn has_unconfirmed_for_sync(&self) -> bool {
+        let Receipts { stored, delivered, answered } = &self.annex.receipts;
+        let Some(first) = *answered else { return false };
+        !Ranges::of(first, self.stored_end()).without(stored).without(delivered).is_empty()
+    }
+
     /// Whether it has a record of messages or gaps, and no entry.
     pub(crate) fn is_emptied(&self) -> bool {
         self.bytes == 0 && self.numbers.is_empty() && self.next() > 0
