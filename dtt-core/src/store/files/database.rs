@@ -122,7 +122,7 @@ impl Database {
             [format::CLOSED | format::CLOSED_WITH_RECORDS] => redo::inspect(path, head)?,
             [format::OPEN] => {
                 former.iter().for_each(|former| fetch(&redo_path(former), &redo_path(path), head.id));
-                redo::recover(path, head)?
+                redo::recover(path, head, || self.may_have_records())?
             }
             [format::RELEASED_OPEN, hash @ ..] => {
                 let hash = hash.try_into().or(Err(StoreError::Damaged))?;
@@ -220,6 +220,12 @@ impl Database {
 
     fn metadata<T: for<'a> Deserialize<'a>>(&self, key: &[u8]) -> Result<Option<T>> {
         Ok(self.begin_read()?.open_table(METADATA)?.get(key)?.and_then(|it| postcard::from_bytes(it.value()).ok()))
+    }
+
+    /// Records that cannot be read count, too.
+    fn may_have_records(&self) -> bool {
+        let rows = self.begin_read().and_then(|reading| schema::rows(&reading, Kind::Record, &[]));
+        !rows.is_ok_and(|rows| rows.is_empty())
     }
 
     /// Each topic, with the id of its journal if it has one.

@@ -9,7 +9,7 @@ use super::{
     side_file::{self, SideFile},
 };
 use crate::{
-    base::probe,
+    base::{probe, random},
     store::formats::{
         frames,
         redo_records::{self, Head},
@@ -31,12 +31,17 @@ pub(crate) struct Recovered {
     pub(crate) file: Option<SideFile>,
 }
 
-/// For a database that names this redo log.
-pub(crate) fn recover(database: &Path, head: Head) -> io::Result<Recovered> {
+/// For a database that names this redo log. `has_records` says whether the database has named records, such as an access list.
+pub(crate) fn recover(database: &Path, head: Head, has_records: impl FnOnce() -> bool) -> io::Result<Recovered> {
     let path = redo_path(database);
     let file = disk::read(&path)?;
     let bytes = file.as_deref().unwrap_or_default();
     let replay = redo_records::decode(head, bytes);
+    if replay.is_newer && has_records() {
+        // The database is an older copy, and may lack a removal that these messages follow. Under another id, the file is set aside.
+        let head = Head { id: random::any(), ..head };
+        return Ok(Recovered { head, loss: Some(loss(&path, "is newer than the log")), ..Recovered::default() });
+    }
     replay.changes.iter().for_each(|_| probe::reached("redo_replayed"));
     let problem = match file {
         None => Some("is missing"),

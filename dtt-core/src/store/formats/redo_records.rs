@@ -35,6 +35,8 @@ pub struct Replay {
     pub end: usize,
     /// Later changes, whose predecessors are lost.
     pub stranded: Vec<Vec<u8>>,
+    /// Whether no damage explains the stranded changes. They then follow a checkpoint that the database lacks.
+    pub is_newer: bool,
 }
 
 /// The record of the change that follows `head`, and the state after it.
@@ -54,13 +56,14 @@ pub fn decode(head: Head, file: &[u8]) -> Replay {
         let (previous, change) = rest.split_first_chunk::<16>()?;
         (hash(&[content]) == *own).then(|| (u64::from_le_bytes(*number), *previous, *own, change.to_vec()))
     };
-    let mut replay = Replay { changes: Vec::new(), head, end: frames::HEADER, stranded: Vec::new() };
+    let mut replay = Replay { changes: Vec::new(), head, end: frames::HEADER, stranded: Vec::new(), is_newer: false };
     for frame in frames::decode(head.id, file, verify) {
         let (number, previous, hash, change) = frame.value;
         if previous == replay.head.hash {
             (replay.head, replay.end) = (Head { number, hash, ..head }, frame.end);
             replay.changes.push(change);
         } else if number > replay.head.number {
+            replay.is_newer |= replay.stranded.is_empty() && !frame.follows_damage;
             replay.stranded.push(change);
         }
     }
@@ -102,12 +105,15 @@ mod tests {
             file.extend(record);
         }
         let all = [vec![0], vec![1], vec![2]];
-        assert_eq!(decode(start, &file), Replay { changes: all.to_vec(), head, end: file.len(), stranded: vec![] });
+        let whole = Replay { changes: all.to_vec(), head, end: file.len(), stranded: vec![], is_newer: false };
+        assert_eq!(decode(start, &file), whole);
+        assert!(decode(Head { number: 6, hash: [3; 16], ..start }, &file).is_newer);
         for bit in frames::HEADER * 8..file.len() * 8 {
             let (mut damaged, hit) = (file.clone(), (bit / 8 - frames::HEADER) / (OVERHEAD + 1));
             damaged[bit / 8] ^= 1 << (bit % 8);
             let replay = decode(start, &damaged);
             assert_eq!((&replay.changes[..], &replay.stranded[..]), (&all[..hit], &all[hit + 1..]), "bit {bit}");
+            assert!(!replay.is_newer, "bit {bit}");
         }
         let after_checkpoint = decode(Head { number: head.number + 1, hash: [2; 16], ..head }, &file);
         assert!(after_checkpoint.changes.is_empty() && after_checkpoint.stranded.is_empty());

@@ -107,6 +107,31 @@ async fn a_closed_copy_that_is_put_back_beside_a_newer_redo_log_says_so() {
     assert!(messages == 0 && problem.contains("newer than the log"), "{problem}");
 }
 
+/// Otherwise the log would send messages from after a removal under an access list from before it.
+#[tokio::test(start_paused = true)]
+async fn an_open_copy_that_is_put_back_takes_no_message_from_after_a_change_of_its_records() {
+    let folder = Folder::new("put-back-open");
+    let log = folder.open(SIZE).await;
+    log.records().put(&[("access", Some(b"a list"))]).unwrap();
+    add_flushed(&log, 0..1).await;
+    settle().await;
+    let older = folder.files()["log"].clone();
+    log.records().put(&[("access", Some(b"a removal"))]).unwrap();
+    add_flushed(&log, 1..4).await;
+    settle().await;
+    let mut files = folder.files();
+    log.close().await.unwrap();
+    files.insert("log".into(), older);
+    folder.restore(&files);
+
+    let log = folder.open(SIZE).await;
+    assert_eq!(log.records().get("access").unwrap().unwrap()[..], *b"a list");
+    assert!((1..4).all(|number| !log.index(|held| held.contains(&AUTHOR, number))));
+    assert!(check(&log.reader()).await.problems.concat().contains("log-wal is newer than the log"));
+    log.close().await.unwrap();
+    assert_eq!(folder.names().len(), 2, "the redo log is kept");
+}
+
 #[cfg(unix)]
 #[tokio::test(start_paused = true)]
 async fn a_killed_log_recovers_by_any_path_and_a_copy_takes_nothing_from_it() {
