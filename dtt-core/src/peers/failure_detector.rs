@@ -91,9 +91,7 @@ impl Detector {
             }
             peer.since = peer.since.map(|since| now.min(since + excused));
         }
-        let outages =
-            self.outages.filter(|(_, at)| now - *at < timers::SUSPECT_ALL_RESET).map_or(0, |(count, _)| count);
-        let suspect_all_after = timers::SUSPECT_ALL_BACKOFF.delay(outages);
+        self.outages.take_if(|(_, at)| now - *at >= timers::SUSPECT_ALL_RESET);
         let answers = |since: Instant| self.answered.is_some_and(|at| at > since);
         let (mut nobody_answers, waits) = (false, self.waits());
         for (id, peer) in &mut self.peers {
@@ -111,12 +109,16 @@ impl Detector {
                 peer.probed_at = Some(now);
                 probes.push(*id);
             }
+            // A peer that was silent already when the last outage was counted belongs to that outage.
+            let is_counted = self.outages.is_some_and(|(_, at)| peer.since.is_some_and(|since| since <= at));
+            let earlier_outages = self.outages.map_or(0, |(count, _)| count) - u32::from(is_counted);
+            let suspect_all_after = timers::SUSPECT_ALL_BACKOFF.delay(earlier_outages);
             let is_gone = peer.since.is_some_and(answers) || unanswered >= suspect_all_after.max(grace_period);
             if unanswered >= grace_period && !peer.is_suspected && is_gone {
                 peer.is_suspected = true;
                 verdicts.push(Verdict::Suspected(*id));
-                if !peer.since.is_some_and(answers) {
-                    self.outages = Some((outages + 1, now));
+                if !is_counted && !peer.since.is_some_and(answers) {
+                    self.outages = Some((earlier_outages + 1, now));
                 }
             }
         }
@@ -256,6 +258,17 @@ mod tests {
             while !poll(&mut detector, &mut now, interval, &[1], &[]).contains(&Verdict::Suspected(peer(1))) {}
             assert_eq!((now - began).as_secs(), expected);
         }
+    }
+
+    #[test]
+    fn a_peer_that_falls_silent_later_in_the_same_outage_is_not_waited_for_twice_as_long() {
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
+        poll(&mut detector, &mut now, Duration::from_secs(1), &[1], &[]);
+        let verdicts = poll(&mut detector, &mut now, Duration::from_millis(3500), &[1, 2], &[]);
+        for name in [1, 2] {
+            assert!(verdicts.contains(&Verdict::Suspected(peer(name))), "{name}: {verdicts:?}");
+        }
+        assert_eq!(detector.outages.map(|(count, _)| count), Some(1));
     }
 
     #[test]
