@@ -47,6 +47,14 @@ impl Model<'_> {
         !self.are_clocks_right() && later.any(is_reopened)
     }
 
+    /// guarantees.md: "If an author has lost its log and its clock has been set back, its new session may count as an earlier one."
+    pub(super) fn may_be_numbered_too_low(&self, process: usize) -> bool {
+        let member = self.trace.processes[process].member;
+        let sets_clock = |(_, step): &(Duration, Step)| matches!(step, Step::SetClock(who, _) if *who == member);
+        let has_lost_log = self.incidents_until_open(process).any(|it| it.harm.is_to_whole_log());
+        has_lost_log && self.scenario.steps.iter().any(sets_clock)
+    }
+
     /// guarantees.md: without `delivery.in_order`, "the node delivers each message as it arrives, in any order".
     pub(super) fn is_unordered(&self, process: usize) -> bool {
         self.member(process).is_unordered
@@ -55,6 +63,11 @@ impl Model<'_> {
     /// guarantees.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
+    }
+
+    /// files.md, on a damaged page of entries: "Trimming may fail to delete the entries near the damage."
+    pub(super) fn may_keep_trimmed(&self, member: usize) -> bool {
+        self.trace.harms(member).any(|it| it.harm == Harm::Page)
     }
 
     /// guarantees.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".

@@ -53,7 +53,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
     }
     let size = log.size?;
     let bytes: usize = retained.iter().filter_map(|id| trace.published.get(id)).map(|it| it.size).sum();
-    if bytes > size {
+    if bytes > size && !model.may_keep_trimmed(member) {
         return Some(format!("guarantee 8: the log has {bytes} bytes"));
     }
     let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);

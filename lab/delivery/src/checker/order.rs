@@ -40,6 +40,9 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     if id.session >= last || model.member(published.process).log.is_none() {
         return None;
     }
+    if model.may_be_numbered_too_low(published.process) {
+        return None;
+    }
     if !late {
         return violation(2, id, "comes after a later session, and is not marked late");
     }

@@ -500,6 +500,42 @@ fn a_guest_may_fail_for_a_full_disk_only_if_that_is_the_owners() {
 }
 
 #[test]
+fn a_session_may_count_as_earlier_only_if_its_author_has_lost_its_log_and_its_clock() {
+    let is_disordered = |has_lost_log: bool, wrong_clock: usize| {
+        let lower = MessageId::new(key(0), 0, 0);
+        let mut run = Run::correct().restarting(Process::default());
+        run.0.members[0].log = Some(Log::default());
+        run.0.steps.push((seconds(40), Step::SetClock(wrong_clock, -3600)));
+        let trace = &mut run.1;
+        trace.processes[2].member = 0;
+        let (at, hash) = (seconds(60), blake3::hash(b""));
+        let published = Published { process: 2, began: at, at, size: 0, hash, flushed: false, may_be_lost: false };
+        trace.published.insert(lower, published);
+        trace.processes[1].plain.push((at, Seen::Message { id: lower, hash, late: false, from: key(0) }));
+        if has_lost_log {
+            let harm = Harm::Replaced;
+            trace.incidents.push(Incident { member: 0, at: seconds(40), harm, process: None, next_process: 2 });
+        }
+        run.violated().contains(&"guarantee 2".to_owned())
+    };
+    assert_eq!([is_disordered(true, 0), is_disordered(false, 0), is_disordered(true, 1)], [false, true, true]);
+}
+
+#[test]
+fn only_a_damaged_page_lets_a_log_exceed_its_size() {
+    let is_too_large = |harm| {
+        let mut run = Run::correct().with_incident(40, harm, None);
+        run.0.members[1].log = Some(Log { size: Some(2), ..Log::default() });
+        run.1.published.values_mut().for_each(|it| it.size = 1);
+        let keeper = &mut run.1.processes[1];
+        keeper.reads_log = true;
+        keeper.last = Some(Answers { stored: (0..3).map(message).collect(), ..Answers::default() });
+        run.violated().contains(&"guarantee 8".to_owned())
+    };
+    assert_eq!([Harm::Entry, Harm::Page].map(is_too_large), [true, false]);
+}
+
+#[test]
 fn a_backup_has_what_the_log_had_when_the_call_began() {
     let violated = |end| {
         let (kind, time) = (OperationKind::Backup, seconds(13)..seconds(end));
