@@ -3,13 +3,13 @@
 use std::{
     pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{
-    Stream, StreamExt, TryStreamExt,
-    future::{self, OptionFuture},
-    stream::{self, BoxStream},
+    Stream, StreamExt, TryStreamExt, future,
+    stream::{self, BoxStream, Fuse},
 };
 use iroh::EndpointId;
 use tokio::sync::mpsc;
@@ -67,13 +67,16 @@ impl Control {
         let log = move |error: &StreamError| R::log_failure(peer, error);
         let connection = self.connect_for::<R>(peer).await?;
         let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
-        let follow_up = follow_up.map(|queue| (send, queue));
+        let follow_ups = match follow_up {
+            Some(queue) => FollowUpWriter { peer, send, queue, limit: R::POLICY.frame_timeout }.into_stream(),
+            None => stream::empty().boxed(),
+        };
         let exchange = Exchange {
             peers: self.peers.clone(),
             peer,
             policy: R::POLICY,
             frames,
-            follow_up,
+            follow_ups: follow_ups.fuse(),
             count: 0,
             _open_stream: self.peers.usage().stream(&connection),
         };
@@ -137,8 +140,8 @@ struct Exchange {
     peer: EndpointId,
     policy: Policy,
     frames: Frames,
-    /// Dropping it finishes the stream.
-    follow_up: Option<(SendStream, FollowUpQueue)>,
+    /// Has an item for each batch that was written. The response is read while a write waits.
+    follow_ups: Fuse<BoxStream<'static, ()>>,
     count: usize,
     _open_stream: OpenStream,
 }
@@ -149,10 +152,7 @@ impl Exchange {
         let frame = loop {
             tokio::select! {
                 frame = timeout_at(deadline, self.frames.next()) => break frame?.transpose()?,
-                Some(frame) = OptionFuture::from(self.follow_up.as_mut().map(|(_, queue)| queue.recv())) => {
-                    deadline = Instant::now() + self.policy.frame_timeout;
-                    self.send(frame).await;
-                }
+                Some(()) = self.follow_ups.next() => deadline = Instant::now() + self.policy.frame_timeout,
                 () = sleep(timers::RESPONSE_PROBE_AFTER), if self.policy.probes => self.peers.probe(&self.peer, timers::RESPONSE_PROBE_AFTER),
             }
         };
@@ -162,20 +162,34 @@ impl Exchange {
         }
         Ok(frame.map(|frame| (frame.freeze(), self)))
     }
+}
 
-    async fn send(&mut self, frame: Option<Bytes>) {
-        let Some((frame, (mut send, mut queue))) = frame.zip(self.follow_up.take()) else { return };
+/// Writes the frames that follow a request. Dropping it finishes the stream.
+struct FollowUpWriter {
+    peer: EndpointId,
+    send: SendStream,
+    queue: FollowUpQueue,
+    /// How long each write may take.
+    limit: Duration,
+}
+
+impl FollowUpWriter {
+    fn into_stream(self) -> BoxStream<'static, ()> {
+        stream::unfold(self, Self::write_next).boxed()
+    }
+
+    /// Waits for a frame, and writes all that are queued. `None` when the queue has ended, or the write has failed.
+    async fn write_next(mut self) -> Option<((), Self)> {
         let mut bytes = BytesMut::new();
-        put_frame(&mut bytes, &frame);
-        while let Ok(frame) = queue.try_recv() {
+        put_frame(&mut bytes, &self.queue.recv().await?);
+        while let Ok(frame) = self.queue.try_recv() {
             put_frame(&mut bytes, &frame);
         }
-        // The response may be complete without it.
-        match write_batch(&mut send, &bytes, timers::FRAME_TIMEOUT).await {
-            Ok(()) => self.follow_up = Some((send, queue)),
-            Err(error) => {
-                tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), %error, "a follow-up was not sent")
-            }
+        if let Err(error) = write_batch(&mut self.send, &bytes, self.limit).await {
+            // The response may be complete without it.
+            tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), %error, "a follow-up was not sent");
+            return None;
         }
+        Some(((), self))
     }
 }

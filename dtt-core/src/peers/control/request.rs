@@ -72,7 +72,7 @@ pub(crate) struct Policy {
     pub(crate) max_follow_up: usize,
     /// How long the client waits for the peer to allow another stream.
     pub(crate) open_timeout: Duration,
-    /// How long each frame of the response may take.
+    /// How long each frame of the response, and each frame that follows the request, may take.
     pub(crate) frame_timeout: Duration,
     /// Whether a peer is dialed for it.
     pub(crate) dials: bool,

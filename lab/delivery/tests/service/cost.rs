@@ -4,7 +4,12 @@ use dtt_core::{DeliveryConfig, Event};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use crate::{machine::lock, script::*, world::*};
+use crate::{
+    machine::lock,
+    script::*,
+    values::{set, values},
+    world::*,
+};
 
 /// The bytes of streams and the connections that something takes.
 async fn cost_of(world: &mut World, work: impl AsyncFnOnce(&mut World)) -> (usize, usize) {
@@ -215,5 +220,26 @@ fn a_failed_dial_costs_no_visit_to_the_sessions() {
         let before = steps();
         assert!(confirm(&author, id, 1).await.is_err());
         assert!(steps() - before < 50, "{} steps", steps() - before);
+    });
+}
+
+#[test]
+fn a_follow_up_that_waits_for_a_slow_link_ends_no_watch() {
+    simulate(async |mut world| {
+        let (machine, other) = (Machine::new(&mut world), Machine::new(&mut world));
+        let author = machine.found().await;
+        let keeper = other.meet(&author).await;
+        set(&author, "key", "first").await.unwrap();
+        sleep(seconds(60.0)).await;
+        let before = machine.network.traffic().replication;
+        // The request and its answer occupy the link for 20 s. The second round's follow-up waits until the first one has passed.
+        other.set_rate(100);
+        author.echo(seconds(0.0));
+        keeper.ask(author.id(), vec![7; 900]).await.unwrap();
+        for _ in 0..2 {
+            assert_eq!(values(&keeper).await.unwrap(), "key=first");
+        }
+        sleep(seconds(60.0)).await;
+        assert_eq!(machine.network.traffic().replication, before);
     });
 }
