@@ -53,7 +53,7 @@ struct Plan {
     /// For each piece: how many offer it, and the last request for it.
     offers: Vec<u32>,
     requested: Vec<Option<PieceRequest>>,
-    /// How many of these offers are only presumed.
+    /// How many responses are presumed to have all pieces. That counts as no offer.
     presumed_offers: u32,
     /// When the last piece came, and how long it took.
     last_piece: Instant,
@@ -76,6 +76,8 @@ struct PieceRequest {
 /// The pieces that one response has advertised.
 struct Offers {
     pieces: Vec<Offer>,
+    /// The pieces that [`Plan::offers`] counts for this response.
+    counted: Vec<bool>,
     /// Where the search for the next piece begins.
     next: Option<usize>,
 }
@@ -191,7 +193,7 @@ where
         let author_lacks = providers.is_own || providers.author.is_some_and(|author| plan.lacking.contains(&author));
         let may_come = !providers.author_left && !author_lacks;
         let mut offers = plan.offers.iter().zip(&parts.pieces);
-        if offers.any(|(offers, piece)| *offers > plan.presumed_offers && piece.is_none()) {
+        if offers.any(|(offers, piece)| *offers > 0 && piece.is_none()) {
             Availability::Offered
         } else if may_come && busy.iter().any(|(_, begin)| begin.elapsed() > timers::PEER_FETCHING_AFTER) {
             Availability::PeerFetching
@@ -221,12 +223,15 @@ where
 
     /// Gets pieces from a member until its response ends. Returns the member.
     async fn get_from(&self, peer: PeerId) -> PeerId {
-        let pieces = vec![Offer::None; self.payload.payload.pieces() as usize];
-        let mut offers = Offers { pieces, next: None };
         let is_presumed = self.presumes_offers();
         self.plan().presumed_offers += u32::from(is_presumed);
-        let needs_no_offers = is_presumed || self.is_only_source(peer);
-        let pause = match self.download(peer, &mut offers, needs_no_offers).await {
+        let count = self.payload.payload.pieces() as usize;
+        let mut offers = Offers { pieces: vec![Offer::None; count], counted: vec![false; count], next: None };
+        if is_presumed {
+            offers.pieces.fill(Offer::Has);
+            offers.next = Some(0);
+        }
+        let pause = match self.download(peer, &mut offers).await {
             Ok(()) => timers::FETCH_BACKOFF,
             Err(Violation(reason)) => {
                 let peer = iroh::EndpointId::from_bytes(&peer)
@@ -238,8 +243,8 @@ where
         };
         let mut plan = self.plan();
         plan.presumed_offers -= u32::from(is_presumed);
-        for (number, offer) in offers.pieces.into_iter().enumerate().filter(|(_, offer)| *offer != Offer::None) {
-            plan.offers[number] -= 1;
+        for (number, offer) in offers.pieces.into_iter().enumerate() {
+            plan.offers[number] -= u32::from(offers.counted[number]);
             if offer == Offer::Wanted && plan.requested[number].is_some_and(|last| last.peer == peer) {
                 plan.requested[number] = None;
             }
@@ -248,9 +253,9 @@ where
         peer
     }
 
-    async fn download(&self, peer: PeerId, offers: &mut Offers, needs_no_offers: bool) -> Result<(), Violation> {
+    async fn download(&self, peer: PeerId, offers: &mut Offers) -> Result<(), Violation> {
         let (wants, more) = mpsc::unbounded_channel();
-        if needs_no_offers {
+        if self.is_only_source(peer) {
             let all = 0..offers.pieces.len();
             self.offered(offers, all)?;
         }
@@ -284,7 +289,8 @@ where
     /// Whether the next peer is presumed to offer all pieces, which saves a round trip. It sends what it lacks as soon as it gets it, so
     /// only a small payload is requested in this way, and only from one peer at a time.
     fn presumes_offers(&self) -> bool {
-        self.is_small() && self.plan().offers.iter().all(|offers| *offers == 0)
+        let plan = self.plan();
+        self.is_small() && plan.presumed_offers == 0 && plan.offers.iter().all(|offers| *offers == 0)
     }
 
     fn is_small(&self) -> bool {
@@ -306,6 +312,9 @@ where
             offers.next.get_or_insert(number);
             if *offer == Offer::None {
                 *offer = Offer::Has;
+            }
+            if !offers.counted[number] {
+                offers.counted[number] = true;
                 plan.offers[number] += 1;
             }
         }

@@ -98,7 +98,6 @@ impl Serving {
 
     async fn next(&mut self) -> Option<Bytes> {
         while Instant::now() < self.deadline {
-            // What the peer wants already need not be offered to it.
             while let Some(more) = self.more.next().now_or_never() {
                 self.want(more)?;
             }
@@ -150,10 +149,10 @@ impl Serving {
             self.has_hashes = !parts.hashes.is_empty();
             return self.has_hashes.then(|| (parts.hashes.clone(), None));
         }
+        // A requested piece is offered too. On a slow link, only the offer tells the peer that the piece is on its way.
         let mut offers = parts.received[self.advertised..].to_vec();
         let first = offers.len() as f64 * std::mem::take(&mut self.offset);
         offers.rotate_left(first as usize);
-        offers.retain(|number| !self.wanted[*number as usize]);
         self.advertised = parts.received.len();
         if !offers.is_empty() {
             return Some((Part::Offers(offers).to_bytes(), None));

@@ -187,3 +187,19 @@ fn a_newcomer_gets_all_payloads_of_the_retransmission_cache() {
         receives(&mut newcomer.topic.subscribe(), 0..90).await;
     });
 }
+
+/// The author cannot supply the payload, and its only piece takes longer than a node waits for a payload that nobody offers.
+#[test]
+fn a_small_payload_comes_from_its_only_holder_over_a_slow_link() {
+    simulate(async |mut world| {
+        let ([holder], machine) = (world.swarm().await, Machine::new(&mut world));
+        let author = machine.start().await.meet(&holder).await;
+        author.publish(numbered(0..1, 30_000)).await;
+        receives(&mut holder.topic.subscribe(), 0..1).await;
+        author.exit().await;
+        sleep(seconds(30.0)).await;
+        machine.set_rate(3000);
+        let restarted = machine.meet(&holder).await;
+        receives(&mut restarted.subscribe_after(0).await, 0..1).await;
+    });
+}
