@@ -126,19 +126,19 @@ test-%: %/tools/test
 
 ##@ Long checks
 
-# Below level 2, rustc reuses the unoptimized generic code of dependencies, and a seed takes five times as long.
-# This keeps the engine's assertions, and compiles no dependency again.
-SIMULATION = --config profile.dev.package.dtt-core.opt-level=2 --config profile.dev.package.dtt-lab-delivery.opt-level=2
+OPTIMIZED = --config lab/optimized.toml --workspace
 
 simulate: ## Whole nodes in virtual time, with faults by a seed, held against the guarantees: SEEDS=0..1000 WITH=Managed
 	@tools/need cargo cc
-	@$(BUILD) $(SIMULATION) --package dtt-lab-delivery
+	@$(BUILD) $(OPTIMIZED) --bin dtt-lab-delivery
 	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000) $(if $(WITH),--with $(WITH))
 
-sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (an hour or more)
+RULES = dtt
+
+sim: ## Up to 10,000 simulated nodes: tables and plots in target/sim. SCENARIOS= names some; RULES=all compares with protocol version 1 and the peer
 	@tools/need cargo cc
-	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
-	@$(BUILT)/lab/dtt-lab-sim
+	@$(BUILD) $(OPTIMIZED) --bin dtt-lab-sim
+	@$(BIN)/dtt-lab-sim $(if $(filter all,$(RULES)),,--rules $(RULES)) $(SCENARIOS)
 
 netlab: ## Real nodes in bad networks, each kind of fault once; SCENARIOS=all, or their names, for others: a table in target/netlab (root)
 	@tools/need cargo cc ip nft
