@@ -87,8 +87,12 @@ pub fn testnet_options(bootstrap: Vec<String>) -> Result<Vec<(String, OptionValu
 
 /// A time that a program gives in milliseconds.
 pub(crate) fn time(argument: &str, millis: f64) -> Result<Duration> {
-    if !(0.0..=LONGEST).contains(&millis) {
-        let problem = format_args!("{millis} ms are given, 0 to {LONGEST} ms (a year) are possible");
+    time_at_least(argument, millis, 0.0)
+}
+
+pub(crate) fn time_at_least(argument: &str, millis: f64, least: f64) -> Result<Duration> {
+    if !(least..=LONGEST).contains(&millis) {
+        let problem = format_args!("{millis} ms are given, {least} to {LONGEST} ms (a year) are possible");
         return Err(Fault::argument(argument, problem));
     }
     Ok(Duration::from_secs_f64(millis / 1000.0))

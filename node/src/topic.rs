@@ -15,7 +15,7 @@ use crate::{
     ids::{self, hex},
     maybe::Maybe,
     member::Member,
-    options::{time, whole},
+    options::{time, time_at_least, whole},
     queue::Queue,
     requests::{MemberResponse, Requests},
     stats::Shown,
@@ -80,7 +80,7 @@ impl Topic {
 
     #[napi]
     pub fn invite(&self, role: String, expires: f64, name: Option<String>) -> Result<Call<String>> {
-        let (topic, role, expires) = (self.0.get()?.clone(), role.parse()?, time("expires", expires)?);
+        let (topic, role, expires) = (self.0.get()?.clone(), role.parse()?, time_at_least("expires", expires, 1000.0)?);
         Call::begin(async move {
             access::invite(topic, role, expires, name).await.map(|invitation| invitation.to_text().to_string())
         })

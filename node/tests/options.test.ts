@@ -40,6 +40,13 @@ test('a wrong option is an error that names it', async () => {
   await assert.rejects(node.join('x', { secret: 's', lan: true } as never), { code: 'DTT_INVALID_ARGUMENT' });
 });
 
+test("the error for an invitation's lifetime names its limits", async () => {
+  const topic = await (await start()).join('x', { secret: 's' });
+  for (const expires of [999, 366 * 86_400_000]) {
+    await assert.rejects(topic.invite('reader', { expires }), /expires: \d+ ms are given, 1000 to 31536000000 ms/);
+  }
+});
+
 test('an argument of a wrong type is a TypeError that does not show a secret', async () => {
   const node = await start();
   const secret = 123_456_789;

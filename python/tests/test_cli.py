@@ -85,6 +85,8 @@ def test_wrong_use_says_what_is_wrong(tmp_path: Path) -> None:
     for arguments, code, told in (
         (["nothing"], 2, "invalid choice"),
         ([], 2, "usage: dtt"),
+        (["invite", "--expires", "366d"], 2, "s are given, 1 to 31536000 s"),
+        (["invite", "--expires", "999ms"], 2, "s are given, 1 to 31536000 s"),
         (["testnet", "1"], 2, "nodes: 1 is given, 2 to 256 are possible"),
         (["chat", "x", "--json", "--bootstrap", "nowhere"], 2, "is not host:port"),
         (["peek", "x", "--secret-file", str(none)], 1, f"--secret-file {none}: No such file"),

@@ -8,13 +8,13 @@ use crate::{
     fault::Result,
     secrets::text,
     topic::Topic,
-    values::{access_list, array, id, object, time, whole},
+    values::{access_list, array, id, object, time, time_at_least, whole},
 };
 
 #[wasm_bindgen]
 impl Topic {
     pub fn invite(&self, role: &str, expires: f64, name: Option<String>) -> Result<Call> {
-        let (topic, role, expires) = (self.topic.clone(), role.parse()?, time("expires", expires)?);
+        let (topic, role, expires) = (self.topic.clone(), role.parse()?, time_at_least("expires", expires, 1000.0)?);
         Ok(Call::of(async move {
             let invitation = match name {
                 Some(name) => topic.invite_named(role, expires, &name).await,

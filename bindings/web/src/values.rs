@@ -60,8 +60,14 @@ pub fn id(argument: &'static str, text: &JsValue) -> Result<EndpointId> {
 }
 
 pub fn time(argument: &'static str, millis: f64) -> Result<Duration> {
-    let time = (0.0..=LONGEST).contains(&millis).then(|| Duration::from_secs_f64(millis / 1000.0));
-    time.ok_or_else(|| invalid(argument, format!("{millis} ms are given, 0 to {LONGEST} ms (a year) are possible")))
+    time_at_least(argument, millis, 0.0)
+}
+
+pub fn time_at_least(argument: &'static str, millis: f64, least: f64) -> Result<Duration> {
+    let time = (least..=LONGEST).contains(&millis).then(|| Duration::from_secs_f64(millis / 1000.0));
+    time.ok_or_else(|| {
+        invalid(argument, format!("{millis} ms are given, {least} to {LONGEST} ms (a year) are possible"))
+    })
 }
 
 pub fn whole(argument: &'static str, number: &JsValue) -> Result<u64> {

@@ -116,6 +116,8 @@ test('a page is invited to a managed topic, keeps the list, and stays removed', 
     return topic.access();
   });
   assert.deepEqual([list.version, list.removed.length], [3, 1]);
+  const refusal = await page.evaluate(() => topic.invite('reader', { expires: 366 * 86_400_000 }).catch((error) => error.message));
+  assert.match(refusal, /1000 to 31536000000 ms/);
 
   await owner('node.suspend()');
   await reload();

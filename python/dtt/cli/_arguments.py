@@ -266,7 +266,7 @@ def _access(commands: Any) -> None:
     create.set_defaults(run=_runs("access"))
     invite = add("invite", "print an invitation that admits one key", "--ticket-file ticket --role reader >invitation")
     invite.add_argument(
-        "--expires", metavar="SECONDS", type=_options.wait, default=86_400, help="or with a unit, as 2d (default: 1d)"
+        "--expires", metavar="SECONDS", type=_options.expiry, default=86_400, help="or with a unit, as 2d (default: 1d)"
     )
     add("accept", "use an invitation, and print the topic's ticket", "--invitation-file invitation >ticket")
     cancel = add("cancel", "make an invitation worthless", "--invitation-file invitation")

@@ -192,7 +192,7 @@ def folder(path: str | None) -> Path | None:
 UNITS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86400}
 
 
-def wait(text: str) -> float:
+def wait(text: str, least: int = 0) -> float:
     """A time in seconds, or with its unit, as options have it."""
     bare = text.strip().lower()
     number = bare.rstrip("abcdefghijklmnopqrstuvwxyz")
@@ -205,9 +205,14 @@ def wait(text: str) -> float:
             f"a number of seconds is needed, or a time as 30s or 5min, not {text!r}"
         ) from None
     try:
-        return seconds("the time", limit)
+        return seconds("the time", limit, least)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def expiry(text: str) -> float:
+    """The lifetime of an invitation."""
+    return wait(text, least=1)
 
 
 def whole_number(least: int, most: int = 2**63 - 1) -> Callable[[str], int]:
