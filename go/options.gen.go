@@ -420,8 +420,8 @@ func WithDeliveryRecent(value time.Duration) TopicOption {
 }
 
 // WithDeliveryPublishOnly sets the option `delivery.publish_only`. Whether this member is a leaf, such as a sensor or a
-// short-lived job. A leaf gets no messages of others until it subscribes or reads its log. It confirms no messages, and
-// is no keeper even if it has a log. Default: false.
+// short-lived job. Without a log or a history, a leaf gets no messages of others until it subscribes. A leaf confirms no
+// messages, and is no keeper even if it has a log. Default: false.
 func WithDeliveryPublishOnly(value bool) TopicOption {
 	return setting{"delivery.publish_only", strconv.FormatBool(value)}.ofTopic()
 }

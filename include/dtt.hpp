@@ -712,9 +712,9 @@ public:
     // Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
     // start together do not miss each other's first messages. Default: 3s.
     config &delivery_recent(milliseconds value) { return set("delivery.recent", detail::time(value)); }
-    // Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until
-    // it subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default:
-    // false.
+    // Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets
+    // no messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
+    // Default: false.
     config &delivery_publish_only(bool value) { return set("delivery.publish_only", value ? "true" : "false"); }
     // What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
     // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.

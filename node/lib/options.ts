@@ -172,8 +172,9 @@ export interface DeliveryOptions {
    */
   recent?: Duration;
   /**
-   * Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until it
-   * subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default: false.
+   * Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets no
+   * messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
+   * Default: false.
    */
   publishOnly?: boolean;
   /**

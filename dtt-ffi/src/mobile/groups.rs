@@ -307,9 +307,9 @@ pub struct DeliveryConfig {
     /// start together do not miss each other's first messages. Default: 3s.
     #[uniffi(default = None)]
     pub recent: Option<Millis>,
-    /// Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until
-    /// it subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default:
-    /// false.
+    /// Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets
+    /// no messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
+    /// Default: false.
     #[uniffi(default = None)]
     pub publish_only: Option<bool>,
     /// What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or

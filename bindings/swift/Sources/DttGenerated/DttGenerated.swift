@@ -4984,9 +4984,9 @@ public struct DeliveryConfig: Equatable, Hashable {
      */
     public var recent: Millis?
     /**
-     * Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until
-     * it subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default:
-     * false.
+     * Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets
+     * no messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
+     * Default: false.
      */
     public var publishOnly: Bool?
     /**
@@ -5039,9 +5039,9 @@ public struct DeliveryConfig: Equatable, Hashable {
          * start together do not miss each other's first messages. Default: 3s.
          */recent: Millis? = nil,
         /**
-         * Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until
-         * it subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default:
-         * false.
+         * Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets
+         * no messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
+         * Default: false.
          */publishOnly: Bool? = nil,
         /**
          * What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or

@@ -8870,9 +8870,9 @@ data class DeliveryConfig (
     val `recent`: Millis? = null
     ,
     /**
-     * Whether this member is a leaf, such as a sensor or a short-lived job. A leaf gets no messages of others until
-     * it subscribes or reads its log. It confirms no messages, and is no keeper even if it has a log. Default:
-     * false.
+     * Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets
+     * no messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
+     * Default: false.
      */
     val `publishOnly`: kotlin.Boolean? = null
     ,
