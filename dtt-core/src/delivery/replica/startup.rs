@@ -24,11 +24,19 @@ pub(super) struct Startup {
     /// Whether the reconciled peers offer that many.
     is_offered: bool,
     late_peers: u32,
+    /// When the oldest message of the history was published. `Millis::MAX` while the history has none.
+    oldest_at: Millis,
 }
 
 impl Startup {
     pub(super) fn new(history: usize) -> Self {
-        Self { phase_since: None, lacking: history as u64, is_offered: false, late_peers: LATE_PEERS }
+        Self {
+            phase_since: None,
+            lacking: history as u64,
+            is_offered: false,
+            late_peers: LATE_PEERS,
+            oldest_at: Millis::MAX,
+        }
     }
 
     pub(super) fn begin(&mut self, now: Millis) {
@@ -37,6 +45,11 @@ impl Startup {
 
     pub(super) fn lacks_history(&self) -> bool {
         self.lacking > 0
+    }
+
+    /// Whether the index has dropped sessions whose messages may be among the `delivery.history` newest ones.
+    pub(super) fn is_history_truncated(&self, index: &Index) -> bool {
+        index.has_dropped_since(if self.lacks_history() { Millis::MIN } else { self.oldest_at })
     }
 
     pub(super) fn peer_reconciled(&mut self, now: Millis, index: &mut Index, links: &Links) {
@@ -109,7 +122,10 @@ impl Startup {
     fn select_history(&mut self, now: Millis, index: &mut Index, links: &Links) {
         for (id, numbers) in self.newest_offered(index, links) {
             self.lacking -= numbers.count();
-            index.add_to_history(now, id, numbers.first().unwrap_or(0));
+            let first = numbers.first().unwrap_or(0);
+            let published = index.sessions[&id].timeline.time_of(first).unwrap_or(now);
+            self.oldest_at = self.oldest_at.min(published);
+            index.add_to_history(now, id, first);
         }
     }
 }

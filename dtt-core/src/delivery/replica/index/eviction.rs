@@ -55,6 +55,11 @@ impl Index {
         }
     }
 
+    /// Whether a session that has published at this time or later may have been dropped.
+    pub(in crate::delivery::replica) fn has_dropped_since(&self, time: Millis) -> bool {
+        self.dropped_until >= Some(time)
+    }
+
     /// Whether a session is a mere claim that this index may have dropped before. Such a claim is not passed on, or two full indexes would
     /// pass it back and forth.
     pub(in crate::delivery::replica) fn may_have_dropped(&self, id: &SessionId) -> bool {

@@ -224,7 +224,9 @@ impl Replica {
                 self.run_by(self.now);
             }
             if history.has_ended(&self.index, &self.sources()) {
-                self.index.outputs.extend(history.is_partial(&self.links).then_some(Output::Lagged));
+                if history.is_partial(&self.links) || self.startup.is_history_truncated(&self.index) {
+                    self.index.outputs.push_back(Output::Lagged);
+                }
                 self.index.outputs.push_back(Output::HistoryEnd);
                 self.index.window.history = History::Ended;
                 self.index.enter(self.now, Phase::Live);

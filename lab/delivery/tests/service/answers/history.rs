@@ -76,3 +76,34 @@ fn a_history_does_not_end_while_its_node_is_alone() {
         assert_eq!(History::read(&mut events).await.counts(), (0, 0, 0));
     });
 }
+
+#[test]
+fn a_history_with_more_sessions_than_the_index_remembers_ends_with_a_report() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        machine.network.set_limits([("index_sessions", 4)].into());
+        let keeper = machine.found().await;
+        // The keeper's session has the oldest and the newest message, so it stays in a reader's index.
+        keeper.publish(numbered(0..10, 4)).await;
+        for number in 10..20 {
+            sleep(seconds(100.0)).await;
+            run_job(world.peer().await, &keeper, number, 4).await;
+        }
+        keeper.publish(numbered(20..21, 4)).await;
+        sleep(seconds(1900.0)).await;
+        // A history that is short, or has an age, waits for the second keeper. The reader drops sessions meanwhile.
+        for (count, age, is_whole) in [(3, "1s", true), (11, "0s", true), (11, "1s", false), (21, "1s", false)] {
+            let other = Machine::new(&mut world);
+            other.set_distance(seconds(0.15));
+            let second = other.meet(&keeper).await;
+            assert!(sync(&second).await);
+            let options = with_options(&format!("delivery.history={count},delivery.history_age={age}"));
+            let reader = world.peer().await.meet_with(&keeper, options).await;
+            let history = History::read(&mut reader.topic.subscribe()).await;
+            let has_newest = history.numbers == (21 - count..21).collect();
+            assert_eq!((has_newest, history.lagged), (is_whole, usize::from(!is_whole)), "{count}, {age}: {history:?}");
+            reader.exit().await;
+            second.exit().await;
+        }
+    });
+}
