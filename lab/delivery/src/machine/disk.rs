@@ -154,11 +154,15 @@ impl Disk {
         self.sync(inode);
     }
 
-    /// Changes one byte on the medium and in the cache.
     pub(crate) fn flip_bit_at(&mut self, path: &Path, offset: usize) {
+        self.change_byte(path, offset, |byte| byte ^ (1 << rand::random_range(0..8)));
+    }
+
+    /// Changes one byte on the medium and in the cache.
+    pub(crate) fn change_byte(&mut self, path: &Path, offset: usize, change: impl FnOnce(u8) -> u8) {
         let Some(inode) = self.inode(path) else { return };
         let file = &mut self.files[inode];
-        file.cached[offset] ^= 1 << rand::random_range(0..8);
+        file.cached[offset] = change(file.cached[offset]);
         if offset < file.durable.len() {
             let change = Change::Write(offset, vec![file.cached[offset]]);
             self.make_durable(inode, vec![change]);

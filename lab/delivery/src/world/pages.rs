@@ -36,7 +36,7 @@ pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> bool {
     true
 }
 
-/// Flips a bit in both copies of each named record, of which the access list is one. Returns false if the file has none.
+/// Changes a byte in both copies of each named record, of which the access list is one. Returns false if the file has none.
 pub(super) fn damage_list(disk: &mut Disk, path: &Path) -> bool {
     let bytes = disk.read(path).unwrap_or_default().to_vec();
     let Layout { pages, records } = Layout::of(&bytes);
@@ -44,7 +44,9 @@ pub(super) fn damage_list(disk: &mut Disk, path: &Path) -> bool {
         for (start, length) in &pages {
             let page = bytes.get(*start..start + length).unwrap_or_default();
             if let Some(at) = page.windows(sealed.len()).position(|window| window == sealed) {
-                disk.flip_bit_at(path, start + at + random_range(0..sealed.len()));
+                // A flipped bit could undo an earlier damage of this record.
+                let offset = start + at + random_range(0..sealed.len());
+                disk.change_byte(path, offset, |byte| byte.wrapping_add(random_range(1..9)));
             }
         }
     }
