@@ -193,6 +193,20 @@ impl Model<'_> {
             && self.may_forget_trimmed(member, at)
     }
 
+    /// replication.md: "After a restart, a member does not look again for a session's last messages if its log has already reported them as
+    /// missing." A neighbor offers what it holds.
+    pub(super) fn may_await_offer(&self, subscriber: &Subscriber, id: &MessageId, time: Range<Duration>) -> bool {
+        let (trace, process) = (self.trace, subscriber.process);
+        let was_reported = |id: &MessageId| {
+            let earlier = self.processes_of(trace.processes[process].member).filter(|it| *it < process);
+            earlier.flat_map(|it| &trace.processes[it].cursor).any(|(_, seen)| seen.names(id))
+        };
+        let mut last_messages = trace.published.range(*id..MessageId::new(id.author, id.session, u64::MAX));
+        !subscriber.has_cursor
+            && last_messages.all(|(id, it)| it.began > time.start || was_reported(id))
+            && !self.sources(process, id, time.clone()).any(|it| trace.were_neighbors(process, it, time.clone()))
+    }
+
     /// guarantees.md: "A paused node dials no keeper", so it cannot find out that a listed one is gone.
     pub(super) fn may_await_resume(&self, process: usize, keeper: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;

@@ -49,7 +49,7 @@ fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
 fn scattered_log(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
     // A later copy may bring the damage back.
-    let may_be_unwritable = model.incidents_before(process).any(|it| it.harm == Harm::Page);
+    let may_be_unwritable = model.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure));
     // A suspended node has let go of its log. The side files are then those of an extension that was killed.
     let extension = model.processes_of(own.member).filter(|it| Some(model.trace.processes[*it].started) <= own.closing);
     let was_last_killed = extension.last().is_some_and(|last| last > process && !model.has_closed_log(last));

@@ -31,7 +31,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
                 return violation(8, id, "exceeds delivery.max_payload");
             }
             let is_old = log.keep.is_some() && got.is_some_and(|at| *at + CONVERGENCE < trace.settled);
-            if is_old {
+            if is_old && !model.may_keep_trimmed(member) {
                 return violation(8, id, "outlives log.keep");
             }
         } else if !may_be_gone(id) {

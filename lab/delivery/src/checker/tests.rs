@@ -482,8 +482,11 @@ fn a_log_opens_without_its_side_files_and_closes_as_one_file() {
     assert_eq!(refused(Harm::Overwritten), NONE);
     assert_eq!(refused(Harm::SideFileGone), ["files"]);
     let (closing, closed) = (Some(seconds(60)), Some(seconds(61)));
-    let scattered = Process { closing, closed, leaves_side_files: true, ..Process::default() };
-    assert_eq!(Run::correct().restarting(scattered).violated(), ["files"]);
+    let scattered = || Process { closing, closed, leaves_side_files: true, ..Process::default() };
+    assert_eq!(Run::correct().restarting(scattered()).violated(), ["files"]);
+    let after = |harm| Run::correct().with_incident(40, harm, None).restarting(scattered()).violated();
+    assert_eq!(after(Harm::Entry), ["files"]);
+    assert_eq!(after(Harm::Structure), NONE);
 }
 
 #[test]
@@ -522,17 +525,38 @@ fn a_session_may_count_as_earlier_only_if_its_author_has_lost_its_log_and_its_cl
 }
 
 #[test]
-fn only_a_damaged_page_lets_a_log_exceed_its_size() {
-    let is_too_large = |harm| {
+fn only_a_damaged_page_lets_a_log_exceed_its_limits() {
+    let exceeds = |log, harm| {
         let mut run = Run::correct().with_incident(40, harm, None);
-        run.0.members[1].log = Some(Log { size: Some(2), ..Log::default() });
+        run.0.members[1].log = Some(log);
         run.1.published.values_mut().for_each(|it| it.size = 1);
         let keeper = &mut run.1.processes[1];
+        keeper.cursor = (0..3).map(|number| (seconds(12), message(number))).collect();
         keeper.reads_log = true;
         keeper.last = Some(Answers { stored: (0..3).map(message).collect(), ..Answers::default() });
         run.violated().contains(&"guarantee 8".to_owned())
     };
-    assert_eq!([Harm::Entry, Harm::Page].map(is_too_large), [true, false]);
+    for log in [Log { size: Some(2), ..Log::default() }, Log { keep: Some(seconds(5)), ..Log::default() }] {
+        assert_eq!([Harm::Entry, Harm::Page].map(|harm| exceeds(log, harm)), [true, false]);
+    }
+}
+
+#[test]
+fn only_a_last_message_that_the_log_has_reported_may_wait_for_an_offer() {
+    let is_late = |reported: std::ops::Range<u64>, are_neighbors: bool| {
+        let plain = vec![(seconds(51), message(0)), (seconds(90), message(1)), (seconds(90), message(2))];
+        let restarted =
+            Process { id: Some(key(1)), reads_live: true, joined: Some(seconds(51)), plain, ..Process::default() };
+        let mut run = Run::correct().with_keeper().restarting(restarted);
+        run.1.processes[1].killed = Some(seconds(49));
+        run.1.processes[1].cursor = vec![(seconds(12), Seen::Gap { author: key(0), session: 1, numbers: reported })];
+        for sample in &mut run.1.samples[50..] {
+            sample.components = [(0, 0), (2, 0)].into();
+            sample.neighbors = are_neighbors.then_some((0, 2)).into_iter().collect();
+        }
+        super::check(&run.0, &run.1, &run).iter().any(|it| it.contains("does not come"))
+    };
+    assert_eq!([is_late(1..3, false), is_late(1..3, true), is_late(1..2, false)], [false, true, true]);
 }
 
 #[test]
