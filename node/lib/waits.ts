@@ -12,13 +12,15 @@ const SENDS = 64;
 
 const waits = new Map<number, () => void>();
 let last = 0;
-const wakes: Wakes = new native.Wakes(() => {
+const wakes: Wakes = new native.Wakes(endDueWaits);
+
+function endDueWaits(): void {
   for (const number of wakes.take()) {
     const end = waits.get(number);
     waits.delete(number);
     end?.();
   }
-});
+}
 
 let held = 0;
 
@@ -28,7 +30,10 @@ export function hold(): void {
 }
 
 export function release(): void {
-  if (--held === 0) keepAlive(false);
+  if (--held > 0) return;
+  keepAlive(false);
+  // The engine's signal does not keep the process running, so the event loop might end before it has handled that signal.
+  endDueWaits();
 }
 
 /** Waits until `take` gives something. This does not keep the process running. `forget` is told the number of a wait that is aborted. */

@@ -101,6 +101,24 @@ test('an exception ends the process with 1', async () => {
   }
 });
 
+test('a loop over events ends even if closing is over before the event loop has a turn', async () => {
+  // A busy machine can delay the thread between the start of a call and the first look at its result.
+  const source = `
+    const [node, topic] = await start();
+    const { cache } = (await import('node:module')).createRequire(process.execPath);
+    const { prototype } = Object.values(cache).find((it) => it.filename.endsWith('.node')).exports.Node;
+    const { close } = prototype;
+    prototype.close = function () {
+      const call = close.call(this);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
+      return call;
+    };
+    setImmediate(() => node.close());
+    for await (const _ of topic);
+    console.log('ended');`;
+  assert.deepEqual(await run(source), [0, 'ended\n', '']);
+});
+
 test('Ctrl-C and SIGTERM end it, with its own handler or without', async () => {
   const wait = `const [node, topic] = await start(); console.log('on'); for await (const _ of topic);`;
   assert.equal((await run(wait, (pid) => process.kill(pid, 'SIGINT')))[0], 'SIGINT');
