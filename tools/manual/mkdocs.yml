@@ -78,6 +78,7 @@ nav:
       - docs/reference/access.md
       - docs/reference/files.md
       - docs/reference/wire-v1.md
+      - docs/reference/old-formats.md
   - Internals:
       - docs/internals/architecture.md
       - docs/internals/design.md
