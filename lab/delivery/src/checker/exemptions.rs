@@ -117,7 +117,7 @@ impl Model<'_> {
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
     }
 
-    /// guarantees.md: "A member that starts with neither the log nor the folder that recorded a removal knows nothing of that removal".
+    /// guarantees.md: "A member that has lost its copy of the access list knows of no removal until another member tells it".
     pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
         let member = self.member(process);
         let loses_list = |harm: Harm| harm.is_to_whole_log() || harm == Harm::List;
@@ -280,7 +280,7 @@ impl Model<'_> {
     }
 
     /// Whether a message is too old for the live subscriber of a process. replication.md: "Latency and the merging of marks can make a
-    /// message look younger", and "Ages from a reopened log or an earlier release rest on a wall clock".
+    /// message look younger", and "Ages from a reopened log rest on a wall clock".
     pub(super) fn is_before_floor(&self, process: usize, id: &MessageId) -> bool {
         let (trace, member) = (self.trace, self.member(process));
         let reach = member.history_age.unwrap_or(DeliveryConfig::default().recent());
@@ -299,7 +299,7 @@ impl Model<'_> {
                 && trace.processes[other].started > published.began
                 && !measurers.iter().any(|measurer| trace.were_connected(other, *measurer, floor..came))
         };
-        // guarantees.md: with a log, "live subscribers may get a message from long before the join, if no member that has measured the
+        // guarantees.md: with a log, live subscribers "may get a message from long before the join, if no member that has measured the
         // message's age is reachable".
         let has_true_age =
             member.log.is_none() || !measurers.is_empty() && !trace.living(floor..came).any(may_have_estimate);

@@ -108,8 +108,8 @@ fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
     violation(3, id, "is lost with a damaged page, and readers are not told")
 }
 
-/// guarantees.md: if a log has messages but no list, "the node serves nobody and publishes nothing until it has a list that it can trust".
-/// That is the list of the owner, or of a member that the operator has named.
+/// guarantees.md: if a log has messages but no list, "the node serves nobody, publishes nothing and saves no list until it has one that it
+/// can trust". That is the list of the owner, or of a member that the operator has named.
 fn missing_list(model: &Model<'_>, process: usize) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[process]);
     let previous = model.processes_of(own.member).filter(|it| *it < process).last();
