@@ -24,7 +24,7 @@ use futures_util::{FutureExt, future::BoxFuture};
 use iroh::TransportAddr;
 use tokio::{
     io::{AsyncRead, ReadBuf},
-    sync::{Notify, watch},
+    sync::{Notify, oneshot, watch},
     time::{Instant, Sleep, sleep_until, timeout},
 };
 
@@ -229,7 +229,7 @@ impl End {
         let is_response = request.as_ref().is_some_and(|request| !Arc::ptr_eq(request, &pipe));
         let rewriter = lock(&self.own.socket.state).tamper.clone().map(|tamper| Rewriter::new(tamper, is_response));
         lock(&pipe).has_wrong_header = rewriter.as_ref().is_some_and(|it| it.place.has_wrong_header);
-        Box::new(Writer { half: self.half(pipe), has_ended: false, request, rewriter, turn: None })
+        Box::new(Writer { half: self.half(pipe), has_ended: false, request, rewriter, turn: None, admission: None })
     }
 
     fn reader(&self, pipe: SharedPipe) -> RecvStream {
@@ -369,6 +369,8 @@ struct Writer {
     request: Option<SharedPipe>,
     rewriter: Option<Rewriter>,
     turn: Option<Turn>,
+    /// Set while the stream waits for room on a slow link.
+    admission: Option<oneshot::Receiver<()>>,
 }
 
 /// A stream's last turn on a slow link.
@@ -430,8 +432,16 @@ impl Sink for Writer {
             () => drop(pipe),
         }
         let (own, peer) = (&end.own.socket, &end.peer.socket);
-        if let Some(passed) = own.network.occupy(own.machine, peer.machine, taken.min(TURN - used)) {
+        if let Some(link) = own.network.slow_link_between(own.machine, peer.machine) {
+            if used == 0 && self.admission.is_none() {
+                self.admission = link.clone().wait_for_room();
+            }
+            if let Some(admission) = &mut self.admission {
+                ready!(admission.poll_unpin(cx)).expect("the link admits every stream");
+                self.admission = None;
+            }
             taken = taken.min(TURN - used);
+            let passed = link.occupy(taken);
             self.turn = Some(Turn { began, bytes: used + taken, passed: Box::pin(sleep_until(passed)) });
         }
         self.send(&bytes[..taken]);

@@ -8,6 +8,7 @@ mod handle;
 mod network;
 mod process;
 mod processor;
+mod slow_link;
 mod stream;
 mod tampering;
 

@@ -16,7 +16,7 @@ use dtt_core::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{lock, processor::Processor, stream::Inbound, tampering::Tamper};
+use super::{lock, processor::Processor, slow_link::SlowLink, stream::Inbound, tampering::Tamper};
 
 /// How long a NAT lets in the answers to a dial.
 const MAPPING: Duration = Duration::from_secs(30);
@@ -146,18 +146,10 @@ pub(super) struct State {
     pub(super) lookup_delay: Duration,
     /// The machines of a remote site, and what a packet between that site and another machine takes in addition.
     remote_site: (BTreeSet<usize>, Duration),
-    slow_link: Option<SlowLink>,
+    slow_link: Option<Arc<SlowLink>>,
     pub(super) traffic: Traffic,
     pub(super) limits: BTreeMap<&'static str, usize>,
     reached: BTreeMap<&'static str, u64>,
-}
-
-/// All streams between some machines and the others take turns on it.
-#[derive(Debug)]
-struct SlowLink {
-    behind: BTreeSet<usize>,
-    per_byte: Duration,
-    free_at: Instant,
 }
 
 /// Bytes that correct processes have written to streams.
@@ -221,24 +213,15 @@ impl Network {
     }
 
     pub(crate) fn set_slow_link(&self, behind: BTreeSet<usize>, bytes_per_second: u32) {
-        let per_byte = Duration::from_secs(1) / bytes_per_second;
-        lock(&self.state).slow_link = Some(SlowLink { behind, per_byte, free_at: self.start });
+        lock(&self.state).slow_link = Some(SlowLink::new(behind, bytes_per_second));
     }
 
-    /// Occupies the slow link, if it is between two machines. Returns when these bytes have passed it.
-    pub(super) fn occupy(&self, one: usize, other: usize, bytes: usize) -> Option<Instant> {
-        let mut state = lock(&self.state);
-        let link =
-            state.slow_link.as_mut().filter(|link| link.behind.contains(&one) != link.behind.contains(&other))?;
-        link.free_at = link.free_at.max(Instant::now()) + link.per_byte * bytes as u32;
-        Some(link.free_at)
+    pub(super) fn slow_link_between(&self, one: usize, other: usize) -> Option<Arc<SlowLink>> {
+        lock(&self.state).slow_link.clone().filter(|link| link.is_between(one, other))
     }
 
     pub(crate) fn is_congested(&self) -> bool {
-        lock(&self.state)
-            .slow_link
-            .as_ref()
-            .is_some_and(|link| link.free_at > Instant::now() + Duration::from_millis(10))
+        lock(&self.state).slow_link.as_ref().is_some_and(|link| link.is_congested())
     }
 
     pub(crate) fn lookups(&self) -> Vec<Lookup> {

@@ -181,3 +181,30 @@ fn gossip_that_is_minutes_late_does_not_hide_the_messages_behind_it() {
         }
     });
 }
+
+/// Each request has a stream of its own. If new streams could exceed the link's rate, they would stall the stream of gossip.
+#[test]
+fn many_short_streams_keep_to_the_rate_of_a_slow_link_and_stall_no_neighbor() {
+    simulate(async |mut world| {
+        let [reader] = world.swarm().await;
+        let machine = Machine::new(&mut world);
+        let slow = machine.start().await.meet(&reader).await;
+        reader.serve(async |request| request.answer(Vec::new()).unwrap());
+        machine.set_rate(32_000);
+        let requests = async {
+            for _ in 0..20 {
+                let batch: Vec<_> = (0..32).map(|_| slow.ask(reader.id(), vec![0; 4_000])).collect();
+                for response in batch {
+                    response.await.unwrap();
+                }
+            }
+        };
+        // The contents take 80 s, of which 5 s may still be in the link's queue.
+        assert_within(millis(requests).await, 75_000..90_000);
+        let mut events = reader.topic.subscribe();
+        for number in 0..2 {
+            slow.publish(numbered(number..number + 1, 4)).await;
+            assert_within(millis(receives(&mut events, number..number + 1)).await, 0..10_000);
+        }
+    });
+}
