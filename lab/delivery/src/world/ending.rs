@@ -70,24 +70,27 @@ impl World<'_> {
     }
 
     /// logs.md, on a log that has lost its list: "Choose a member that knows of every removal", and "use a ticket that has the member's
-    /// address".
+    /// address". If that member is behind a NAT, "let that member dial the node".
     fn supply_list(&mut self) {
         let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
-        if !open(0).is_some_and(|(_, topic)| topic.lacks_access_list()) {
+        let Some(owner) = open(0).filter(|(_, topic)| topic.lacks_access_list()).map(|(node, _)| node.addr()) else {
             return;
-        }
-        let others = (1..self.machines.len()).filter_map(open).filter(|(_, topic)| !topic.lacks_access_list());
-        let lists = others.filter_map(|(node, topic)| {
+        };
+        let lists = (1..self.machines.len()).filter_map(|who| {
+            let (node, topic) = open(who).filter(|(_, topic)| !topic.lacks_access_list())?;
             // A member that has never met the owner is not in its own list.
             let list = topic.access().ok().filter(|list| list.role(node.id()).is_some())?;
-            Some((list.version, node.addr()))
+            Some((list.version, who, node.addr()))
         });
-        let source = lists.max_by_key(|(version, address)| (*version, address.id)).map(|(_, address)| address);
+        let source = lists.max_by_key(|(version, _, address)| (*version, address.id));
         self.kill(0);
-        self.machines[0].list_source = Some(source.as_ref().map_or(self.machines[0].key.public(), |it| it.id));
+        self.machines[0].list_source = Some(source.as_ref().map_or(owner.id, |(.., address)| address.id));
         self.start(0);
-        if let Some(source) = source {
-            self.command(0, Command::Join(source));
+        if let Some((_, who, address)) = source {
+            self.command(0, Command::Join(address));
+            if self.scenario.nats.get(who).is_some_and(Option::is_some) {
+                self.command(who, Command::Join(owner));
+            }
         }
     }
 

@@ -6,7 +6,11 @@ use dtt_core::{ErrorKind, Event, JoinOptions, Result, Role, Ticket};
 use tokio::time::sleep;
 
 use super::scripted::{ACCESS, accept, accept_with, fails, invite, remove, tamper, team};
-use crate::{machine::lock, script::*, world::*};
+use crate::{
+    machine::{Nat, lock},
+    script::*,
+    world::*,
+};
 
 /// With the shared folder, and perhaps a log.
 fn places(log: Option<&str>) -> JoinOptions {
@@ -190,6 +194,29 @@ fn a_log_with_messages_and_no_list_takes_one_only_from_the_owner_or_a_named_memb
         owner.exit().await;
         let owner = start(&machines[0], &owner.ticket(), with_log().access_source(keeper.id())).await.unwrap();
         owner.topic.joined().await.unwrap();
+        assert_eq!(owner.topic.access().unwrap(), keeper.topic.access().unwrap());
+    });
+}
+
+#[test]
+fn an_owner_gets_its_lost_list_from_a_member_behind_a_nat_once_that_member_dials() {
+    simulate(async |mut world| {
+        // With enough neighbors, the keeper has no reason of its own to dial the owner.
+        let ([machine, ..], members) = team::<6>(&mut world, &[Role::Writer; 5]).await;
+        let [owner, keeper, ..] = &members;
+        owner.publish(numbered(0..1, 4)).await;
+        lose_list(owner);
+        invite(owner, Role::Reader).await.unwrap();
+        owner.exit().await;
+        keeper.peer.process.set_nat(Some(Nat::Symmetric));
+        sleep(seconds(300.0)).await;
+        let owner = start(&machine, &keeper.invitation(), with_log().access_source(keeper.id())).await.unwrap();
+        sleep(seconds(1.0)).await;
+        assert!(owner.topic.lacks_access_list());
+        let address = owner.peer.node.addr();
+        keeper.call(|topic| async move { topic.join_peers([address]).await.unwrap() }).await;
+        sleep(seconds(1.0)).await;
+        assert!(!owner.topic.lacks_access_list());
         assert_eq!(owner.topic.access().unwrap(), keeper.topic.access().unwrap());
     });
 }
