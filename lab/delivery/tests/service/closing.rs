@@ -46,6 +46,21 @@ fn a_dial_that_nobody_answers_does_not_hold_up_closing_and_the_neighbor_is_told(
 }
 
 #[test]
+fn a_node_that_closes_right_after_its_last_neighbor_does_not_wait_for_it() {
+    simulate(async |mut world| {
+        for pause in [0.0, 0.02, 0.2] {
+            let [neighbor] = world.swarm().await;
+            let mut machine = Machine::new(&mut world);
+            machine.close_timeout = seconds(30.0);
+            let member = machine.start().await.meet(&neighbor).await;
+            neighbor.close(true).await;
+            sleep(seconds(pause)).await;
+            assert_within(millis(member.close(true)).await, 0..2_000);
+        }
+    });
+}
+
+#[test]
 fn closing_waits_for_a_slow_disk_beyond_its_time_and_then_has_the_log() {
     simulate(async |mut world| {
         for whole_node in [true, false] {
