@@ -393,10 +393,11 @@ mod full {
         delivery::history(Mainline, 25, None);
     }
 
-    /// A crash loop with 200 starts.
+    /// A crash loop with 200 starts, or as many as `DTT_CYCLES` says.
     fn crash_loop(dht: DhtKind, delay: u64, members: u8, together: u8, same_key: bool, median: u64, worst: u64) {
         let [median, worst] = [median, worst].map(Duration::from_secs);
-        crashes(Crashes { dht, delay, members, together, same_key, starts: 200, median, worst });
+        let starts = std::env::var("DTT_CYCLES").map_or(200, |cycles| cycles.parse().unwrap());
+        crashes(Crashes { dht, delay, members, together, same_key, starts, median, worst });
     }
 
     #[test]
