@@ -156,7 +156,7 @@ hearing: ## How long living members are deaf to each other: real processes that 
 deadlines: ## The promised times of closing and of a relay's takeover, which the tests only bound loosely; on an idle machine (root)
 	@tools/need cargo cc c++ python3 pkg-config ip nft
 	@$(BUILD) $(PROGRAMS)
-	@DTT_DEADLINES=1 $(CARGO) test --locked --package dtt-core --features simulation --test integration -- --nocapture --test-threads 1 \
+	@DTT_DEADLINES=1 $(CARGO) test --locked --workspace --test integration -- --nocapture --test-threads 1 \
 		does_not_wait_for_it does_not_hold_up_a_close
 	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
 	@tools/tool install iroh-relay
