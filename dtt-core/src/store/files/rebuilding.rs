@@ -1,4 +1,4 @@
-//! Verifies redb's own tables before redb relies on them, and rebuilds a file that fails. Every call blocks.
+//! Verifies the list of tables and redb's own tables before redb relies on them, and rebuilds the latter. Every call blocks.
 
 use std::{
     io,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     base::{platform, random},
-    store::formats::pages::{Commit, Source, Walk},
+    store::formats::pages::{Commit, Source, Tree, Walk},
 };
 
 /// The bytes that are copied at once, and redb's cache for the new file.
@@ -38,7 +38,8 @@ impl Source for Original<'_> {
     }
 }
 
-/// If redb's own tables are damaged, puts a new file with the same rows in the file's place, and keeps the original beside it.
+/// If redb's own tables are damaged, puts a new file with the same rows in the file's place, and keeps the original beside it. Fails if
+/// the list of tables is damaged.
 pub(crate) fn rebuild_if_damaged(path: &Path) -> Result<()> {
     if disk::identity(path)?.is_none() {
         return Ok(());
@@ -57,6 +58,12 @@ pub(crate) fn rebuild_if_damaged(path: &Path) -> Result<()> {
 fn verify(file: &dyn StorageBackend, path: &Path) -> Result<()> {
     let length = file.len().map_err(io::Error::from)?;
     let Some(commit) = Commit::read(Original { file, length })? else { return Ok(()) };
+    let mut walk = Walk::default();
+    let tables = commit.user_tables(&mut walk)?;
+    // redb creates a table that it does not find, so the log would look new, or empty in part.
+    if walk.has_damage {
+        return Err(StoreError::Damaged);
+    }
     if !commit.walk_system_tables()?.has_damage {
         return Ok(());
     }
@@ -66,7 +73,7 @@ fn verify(file: &dyn StorageBackend, path: &Path) -> Result<()> {
     disk::remove(&new);
     // The original is copied, and not renamed, so that a crash never leaves the path without a log.
     let replace = || {
-        copy_rows(&commit, &new)?;
+        copy_rows(&commit, tables, &new)?;
         copy_bytes(file, length, &kept)?;
         Ok::<_, StoreError>(disk::rename(&new, path)?)
     };
@@ -82,13 +89,8 @@ fn verify(file: &dyn StorageBackend, path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Readers report the entries that are missing afterward. Without the list of tables or the metadata, nothing could tell what is missing.
-fn copy_rows(original: &Commit<Original<'_>>, path: &Path) -> Result<()> {
-    let mut walk = Walk::default();
-    let tables = original.user_tables(&mut walk)?;
-    if walk.has_damage {
-        return Err(StoreError::Damaged);
-    }
+/// Readers report the entries that are missing afterward. Without the metadata, nothing could tell what is missing.
+fn copy_rows(original: &Commit<Original<'_>>, tables: Vec<(String, Tree)>, path: &Path) -> Result<()> {
     let open =
         || Ok::<_, StoreError>(database_file::open(redb::Database::builder().set_cache_size(BUFFER_BYTES), path)?.0);
     let copy = platform::on_disk(open)?;

@@ -49,6 +49,28 @@ async fn a_wrong_bit_in_any_of_redbs_own_pages_costs_no_message_and_the_original
     }
 }
 
+/// Seed 9731587. The fifth byte of the list says where the first name ends. A wrong bit there hides both the metadata and the entries.
+#[tokio::test(start_paused = true)]
+async fn a_log_with_a_wrong_bit_in_its_list_of_tables_is_refused_and_left_as_it_is() {
+    let folder = Folder::new("list-of-tables");
+    let config = LogConfig::builder().path(Some(folder.file())).build();
+    for intact in written(&folder).await {
+        let mut walk = Walk::default();
+        Commit::read(&intact["log"][..]).unwrap().unwrap().user_tables(&mut walk).unwrap();
+        for offset in (4..400).step_by(7) {
+            let mut files = intact.clone();
+            files.get_mut("log").unwrap()[walk.pages[0].start as usize + offset] ^= 1;
+            folder.restore(&files);
+            let Err(error) = Log::open(&config, TopicKeys::new(root(1), None).log_key()).await else {
+                panic!("the log opens with a wrong bit in byte {offset}");
+            };
+            let error = error.to_string();
+            assert!(error.contains("log.path") && error.contains("it is damaged"), "byte {offset}: {error}");
+            assert!(folder.files() == files, "byte {offset}: the files have changed");
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_page_number_behind_the_file_costs_only_the_entries_of_that_page() {
     let folder = Folder::new("page-numbers");
