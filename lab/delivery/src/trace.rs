@@ -240,6 +240,8 @@ pub(crate) struct Process {
     /// When each `NeighborUp` came, and whom those events named. `joined` and the samples overlook a neighbor that goes at once.
     pub(crate) neighbor_ups: Vec<Duration>,
     pub(crate) neighbors: BTreeSet<EndpointId>,
+    /// When each `NeighborDown` came, and whom it named. The samples overlook a neighbor that returns at once.
+    pub(crate) neighbor_downs: Vec<(Duration, EndpointId)>,
     /// When it first had a neighbor, and which one.
     pub(crate) joined: Option<Duration>,
     pub(crate) first_neighbor: Option<EndpointId>,
@@ -338,13 +340,21 @@ impl Trace {
     }
 
     pub(crate) fn were_neighbors(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
-        self.during(time).iter().all(|sample| sample.neighbors.contains(&(one.min(other), one.max(other))))
+        let (pair, samples) = ((one.min(other), one.max(other)), self.during(time.clone()));
+        samples.iter().all(|sample| sample.neighbors.contains(&pair)) && !self.lost_neighbor(one, other, time)
     }
 
     /// The same, but the first one may have been paused.
     pub(crate) fn had_neighbor(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
-        let (pair, samples) = ((one.min(other), one.max(other)), self.during(time));
+        let (pair, samples) = ((one.min(other), one.max(other)), self.during(time.clone()));
         samples.iter().all(|it| it.neighbors.contains(&pair) || it.paused_neighbors.contains(&(one, other)))
+            && !self.lost_neighbor(one, other, time)
+    }
+
+    /// Whether the first process got a `NeighborDown` for the other one in this time. The end counts, since the loss may end a call.
+    fn lost_neighbor(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
+        let mut downs = self.processes[one].neighbor_downs.iter();
+        downs.any(|(at, peer)| (time.start..=time.end).contains(at) && self.processes[other].id == Some(*peer))
     }
 
     /// Whether a process ran without a fault during all of this time.
@@ -405,6 +415,9 @@ impl Trace {
             lines.extend(
                 process.recovered.iter().flatten().map(|seen| (process.started, format!("{name} finds: {seen}"))),
             );
+            for (at, peer) in &process.neighbor_downs {
+                lines.push((*at, format!("{name} loses its neighbor {}", peer.fmt_short())));
+            }
             for (kind, events) in [("plain", &process.plain), ("cursor", &process.cursor)] {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }

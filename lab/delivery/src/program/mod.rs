@@ -219,9 +219,13 @@ impl Program {
         while let Some(event) = events.next().await {
             let (now, process) = (self.start.elapsed(), &mut lock(&self.trace).processes[self.process]);
             process.plain.extend(self.seen(&event).map(|seen| (now, seen)));
-            if let Event::NeighborUp(peer) = event {
-                process.neighbors.insert(peer);
-                process.neighbor_ups.push(now);
+            match event {
+                Event::NeighborUp(peer) => {
+                    process.neighbors.insert(peer);
+                    process.neighbor_ups.push(now);
+                }
+                Event::NeighborDown(peer) => process.neighbor_downs.push((now, peer)),
+                _ => {}
             }
         }
     }

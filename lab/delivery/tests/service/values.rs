@@ -158,6 +158,28 @@ fn a_timeout_says_whether_the_write_has_happened() {
     });
 }
 
+/// Seed 9730296.
+#[test]
+fn a_catch_up_waits_for_a_silent_neighbor_until_that_neighbor_is_lost() {
+    simulate(async |mut world| {
+        let [reader, _other] = world.swarm().await;
+        let machine = Machine::new(&mut world);
+        let author = machine.start().await.meet(&reader).await;
+        set(&author, "door", "open").await.unwrap();
+        sleep(seconds(10.0)).await;
+        assert!(reader.topic.neighbors().contains(&author.id()));
+
+        machine.set_cut_off(true);
+        set(&author, "door", "closed").await.unwrap();
+        assert_eq!(values(&reader).await.unwrap(), "door=open");
+        assert!(!reader.topic.neighbors().contains(&author.id()));
+
+        machine.set_cut_off(false);
+        sleep(seconds(30.0)).await;
+        assert_eq!(local(&reader), "door=closed");
+    });
+}
+
 #[test]
 fn a_job_beats_a_writer_whose_clock_was_ahead_and_exits_at_once() {
     simulate(async |mut world| {

@@ -347,6 +347,24 @@ fn a_catch_up_brings_what_the_neighbors_had() {
     }
 }
 
+/// replication.md: a catch-up ends when "One source has answered, and every other one has answered or failed."
+#[test]
+fn a_neighbor_that_is_lost_between_two_samples_is_no_source_of_a_catch_up() {
+    let losing = |millis, member| {
+        let mut run = Run::new().write(0, 10, Some(b"a")).reads(1, 12, Occasion::Sync(seconds(11)), None);
+        run.trace.processes[1].neighbor_downs.push((Duration::from_millis(millis), key(member)));
+        run.sees(1, 13, 0)
+    };
+    for run in [losing(11_500, 0), losing(12_000, 0)] {
+        assert_eq!(run.violated(), NONE);
+        assert!(!run.trace.were_neighbors(1, 0, seconds(11)..seconds(12)));
+    }
+    for run in [losing(10_999, 0), losing(12_001, 0), losing(11_500, 2)] {
+        assert_eq!(run.violated(), ["values answers"]);
+        assert!(run.trace.were_neighbors(1, 0, seconds(11)..seconds(12)));
+    }
+}
+
 #[test]
 fn no_call_fails_without_a_reason() {
     let timed_out = || Run::written().calls(OperationKind::Values, 20..40, Outcome::Failed(ErrorKind::Timeout));
