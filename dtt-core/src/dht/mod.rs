@@ -6,6 +6,8 @@
 #[cfg(feature = "net")]
 mod bootstrap;
 #[cfg(feature = "net")]
+mod bootstrap_server;
+#[cfg(feature = "net")]
 mod client;
 #[cfg(feature = "net")]
 mod fault;
@@ -27,6 +29,7 @@ pub use self::client::Dht;
 #[cfg(feature = "net")]
 pub(crate) use self::{
     bootstrap::{BootstrapNodes, ROUTERS},
+    bootstrap_server::BootstrapServer,
     client::WeakDht,
     fault::DhtFault,
     lookups::Found,

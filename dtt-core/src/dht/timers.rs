@@ -19,6 +19,11 @@ pub(super) const RESOLVE_GRACE: Duration = Duration::from_millis(50);
 /// The delay after a socket error, which may repeat at once.
 pub(super) const SOCKET_ERROR_DELAY: Duration = Duration::from_millis(10);
 
+// A testnet's bootstrap server
+
+/// How long the server's thread may take to notice that the server was dropped. mainline's nodes take as long.
+pub(super) const BOOTSTRAP_SERVER_READ_TIMEOUT: Duration = Duration::from_millis(50);
+
 // Rate limits
 
 /// The window of the limit for each destination.

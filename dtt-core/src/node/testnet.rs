@@ -1,10 +1,11 @@
 use std::{
-    io::{Error as IoError, ErrorKind},
+    io::Error as IoError,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
+    time::Duration,
 };
 
 use futures_util::future::join_all;
-use mainline::{Dht, Id, async_dht::AsyncDht};
+use mainline::{Dht, async_dht::AsyncDht};
 
 use super::{
     config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays},
@@ -17,13 +18,11 @@ use crate::{
         task,
     },
     config::{DhtConfig, TopicConfig},
-    dht::server,
+    dht::{BootstrapServer, proto::Id, server},
 };
 
 /// The number of bootstrap nodes. A node that knows fewer nodes asks all of them in each query.
 const ENTRIES: usize = 20;
-/// How often starting is tried. Another process may take a port between its choice and its use.
-const STARTS: usize = 5;
 
 /// An embedded DHT on loopback, for tests and demos without any network.
 ///
@@ -44,6 +43,7 @@ const STARTS: usize = 5;
 pub struct Testnet {
     bootstrap: Vec<String>,
     _nodes: Vec<AsyncDht>,
+    _bootstrap_server: BootstrapServer,
 }
 
 impl Testnet {
@@ -80,15 +80,11 @@ impl Testnet {
         if !(2..=Self::MAX_NODES).contains(&nodes) {
             return Err(Error::argument("nodes", format!("{nodes} is given, 2 to {} are possible", Self::MAX_NODES)));
         }
-        let mut started = start(nodes, port);
-        for _ in 1..STARTS {
-            if started.as_ref().is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
-                started = start(nodes, port);
-            }
-        }
-        let (bootstrap, nodes) = started.map_err(&failed)?;
-        introduce(&nodes).map_err(&failed)?;
-        Ok(Self { bootstrap, _nodes: nodes })
+        let started = task::on_thread(|| {
+            let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+            runtime.block_on(start(nodes, port))
+        });
+        started.map_err(failed)
     }
 
     /// The nodes by which others enter the testnet (20 at most), as `127.0.0.1:port`.
@@ -133,36 +129,65 @@ impl Testnet {
     }
 }
 
-/// Starts the nodes. If `port` is not 0, the first node has it. Returns the addresses of the nodes to enter by, and all
-/// nodes.
-///
-/// A mainline node without bootstrap nodes takes every node that enters by it for a node of the DHT, clients too, and
-/// names them to all that ask. Then each query waits for clients, which never answer. So each node enters by others,
-/// whose ports are chosen beforehand.
-fn start(nodes: usize, port: u16) -> std::io::Result<(Vec<String>, Vec<AsyncDht>)> {
-    let ports = std::iter::once(port).chain(std::iter::repeat(0));
-    let bound = ports.take(nodes).map(|port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port)));
-    let chosen = bound.collect::<std::io::Result<Vec<_>>>()?;
-    let addresses = chosen.iter().map(UdpSocket::local_addr).collect::<std::io::Result<Vec<SocketAddr>>>()?;
-    drop(chosen);
-    let patience = if nodes <= ENTRIES { timers::TESTNET_SERVER_TIMEOUT } else { timers::TESTNET_CLIENT_TIMEOUT };
-    let started = addresses.iter().map(|address| {
-        let others: Vec<_> = addresses.iter().filter(|other| *other != address).take(ENTRIES).collect();
-        let mut builder = Dht::builder();
-        builder.server_mode().bind_address(Ipv4Addr::LOCALHOST).port(address.port());
-        builder.bootstrap(&others.into_iter().copied().collect::<Vec<_>>()).request_timeout(patience);
-        Ok(server::start(&builder)?.as_async())
-    });
-    let started = started.collect::<std::io::Result<Vec<_>>>()?;
-    Ok((addresses.iter().take(ENTRIES).map(SocketAddr::to_string).collect(), started))
+/// Starts `count` nodes. If `port` is not 0, the first node has it. The system chooses every other port when its node binds it.
+async fn start(count: usize, port: u16) -> std::io::Result<Testnet> {
+    // This reports why the port cannot be had, which mainline may not, and keeps the bootstrap server from taking it.
+    let reserved = UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?;
+    let bootstrap_server = BootstrapServer::bind()?;
+    drop(reserved);
+
+    let server_address = [bootstrap_server.address()?];
+    let mut nodes = vec![start_node(port, &server_address, timers::TESTNET_SERVER_TIMEOUT)?];
+    while nodes.len() < count.min(ENTRIES) {
+        nodes.push(start_node(0, &server_address, timers::TESTNET_SERVER_TIMEOUT)?);
+    }
+    let infos = join_all(nodes.iter().map(AsyncDht::info)).await;
+    bootstrap_server.serve(infos.iter().map(|info| (Id(*info.id().as_bytes()), info.local_addr())).collect())?;
+    join_all(nodes.iter().map(AsyncDht::bootstrapped)).await;
+
+    let entries: Vec<SocketAddr> = infos.iter().map(|info| info.local_addr().into()).collect();
+    while nodes.len() < count {
+        nodes.push(start_node(0, &entries, timers::TESTNET_CLIENT_TIMEOUT)?);
+    }
+    join_all(nodes[entries.len()..].iter().map(AsyncDht::bootstrapped)).await;
+
+    let bootstrap = entries.iter().map(SocketAddr::to_string).collect();
+    Ok(Testnet { bootstrap, _nodes: nodes, _bootstrap_server: bootstrap_server })
 }
 
-/// Makes every node look for others once all have started: the nodes that started early have met few.
-fn introduce(nodes: &[AsyncDht]) -> std::io::Result<()> {
-    let look = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-        runtime.block_on(join_all(nodes.iter().map(|node| node.find_node(Id::random()))));
-        Ok(())
-    };
-    task::on_thread(look)
+fn start_node(port: u16, bootstrap: &[SocketAddr], request_timeout: Duration) -> std::io::Result<AsyncDht> {
+    let mut builder = Dht::builder();
+    builder.server_mode().bind_address(Ipv4Addr::LOCALHOST).port(port);
+    builder.bootstrap(bootstrap).request_timeout(request_timeout);
+    Ok(server::start(&builder)?.as_async())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn each_bootstrap_node_knows_the_others_and_neither_a_client_nor_the_bootstrap_server() {
+        for count in [2, Testnet::DEFAULT_NODES, ENTRIES + 1] {
+            let testnet = Testnet::with_nodes(count).unwrap();
+            let Testnet { bootstrap, _nodes: nodes, .. } = &testnet;
+            assert_eq!((nodes.len(), bootstrap.len()), (count, count.min(ENTRIES)));
+            let mut client = Dht::builder();
+            client.bind_address(Ipv4Addr::LOCALHOST).port(0);
+            client.bootstrap(bootstrap).request_timeout(timers::TESTNET_SERVER_TIMEOUT);
+            assert!(client.build().unwrap().as_async().bootstrapped().await);
+            // Of the nodes at one IP address whose random ids agree in the first 21 bits, mainline stores only one.
+            let mut prefixes = BTreeSet::new();
+            for info in join_all(nodes.iter().take(ENTRIES).map(AsyncDht::info)).await {
+                let id = info.id().as_bytes();
+                prefixes.insert([id[0], id[1], id[2] & 0xf8]);
+            }
+            for known in join_all(nodes.iter().take(ENTRIES).map(AsyncDht::to_bootstrap)).await {
+                assert!(known.iter().all(|address| bootstrap.contains(address)), "{known:?} of {bootstrap:?}");
+                assert!(known.len() >= prefixes.len() - 1, "only {known:?} of {bootstrap:?}");
+            }
+        }
+    }
 }

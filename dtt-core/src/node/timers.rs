@@ -49,6 +49,6 @@ pub(super) const PING_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a client waits for an answer. On loopback, a node that has not answered by then never will: clients that
 /// have left stay in routing tables for a while.
 pub(super) const TESTNET_CLIENT_TIMEOUT: Duration = Duration::from_millis(250);
-/// How long the nodes of a small testnet wait for each other. One that has had no answer in time asks everybody again at once, so on an
-/// overloaded machine a short time keeps them all busy for good. A large testnet loses packets while it starts, and would wait for those.
+/// How long a testnet's bootstrap nodes wait for each other. One that has had no answer in time asks everybody again at once, so on an
+/// overloaded machine a short time keeps them all busy for good. Further nodes lose packets while they start, and would wait for those.
 pub(super) const TESTNET_SERVER_TIMEOUT: Duration = Duration::from_secs(20);

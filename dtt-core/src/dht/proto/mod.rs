@@ -45,8 +45,6 @@ use self::{
 use crate::dht::timers;
 
 pub(crate) use self::external_address::ExternalAddress;
-#[cfg(feature = "net")]
-pub(crate) use self::ping::Ping;
 pub use self::{
     id::Id,
     job::{Effort, Output, Place, Urgency},
@@ -54,6 +52,8 @@ pub use self::{
     put::Refusal,
     table::Outcome,
 };
+#[cfg(feature = "net")]
+pub(crate) use self::{packet::respond_with_nodes, ping::Ping};
 
 /// Searches and stores that run at once.
 const MAX_RUNNING: usize = 24;

@@ -1,4 +1,4 @@
-//! The DHT's messages (BEP 5, 32, 43 and 44) that a read-only node needs.
+//! The DHT's messages (BEP 5, 32, 43 and 44) that a read-only node and a testnet's bootstrap server need.
 
 use std::{
     collections::HashMap,
@@ -97,6 +97,34 @@ pub(super) fn ask(query: &Query<'_>, target: &Id, id: &Id, transaction: u32) -> 
     serde_bencode::to_bytes(&dict(message)).expect("a message can be written")
 }
 
+/// Encodes a response to `query` from the node `id` that names `nodes`. `None` if `query` is no message.
+#[cfg(feature = "net")]
+pub(crate) fn respond_with_nodes(query: &[u8], id: &Id, nodes: &[(Id, std::net::SocketAddrV4)]) -> Option<Vec<u8>> {
+    let (transaction, _) = decode(query)?;
+    let mut compact = Vec::new();
+    for (id, address) in nodes {
+        compact.extend(id.0);
+        compact.extend(address.ip().octets());
+        compact.extend(address.port().to_be_bytes());
+    }
+    let message = [
+        ("r", dict([("id", Value::Bytes(id.0.to_vec())), ("nodes", Value::Bytes(compact))])),
+        ("t", Value::Bytes(transaction.to_be_bytes().to_vec())),
+        ("y", Value::Bytes(b"r".to_vec())),
+    ];
+    Some(serde_bencode::to_bytes(&dict(message)).expect("a message can be written"))
+}
+
+/// Decodes a message of any kind into its transaction and its fields.
+fn decode(packet: &[u8]) -> Option<(u32, Dict)> {
+    if !is_flat(packet) {
+        return None;
+    }
+    let Value::Dict(message) = serde_bencode::from_bytes(packet).ok()? else { return None };
+    let transaction = u32::from_be_bytes(fixed(&message, "t")?);
+    Some((transaction, message))
+}
+
 fn dict<'a>(entries: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
     Value::Dict(entries.into_iter().map(|(name, value)| (name.as_bytes().to_vec(), value)).collect())
 }
@@ -124,11 +152,7 @@ pub(super) struct Reply {
 impl Response {
     /// Reads a packet that came from a node. `None` if it is no answer.
     pub(super) fn read(packet: &[u8], from: SocketAddr) -> Option<Self> {
-        if !is_flat(packet) {
-            return None;
-        }
-        let Value::Dict(mut message) = serde_bencode::from_bytes(packet).ok()? else { return None };
-        let transaction = u32::from_be_bytes(fixed(&message, "t")?);
+        let (transaction, mut message) = decode(packet)?;
         let content = match bytes(&message, "y")? {
             b"r" => match message.remove(&b"r"[..]) {
                 // A read-only node must not respond (BEP 43).
