@@ -45,7 +45,7 @@ jobs:
     timeout-minutes: 120
     # .ci/run installs Debian's packages. The network lab and mmdebstrap need root with namespaces and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.98-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v5
