@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Nodes of released versions and of today are members of the same topics. Each pair also runs with its roles swapped.
 
-usage: mixed.py FOLDER [CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/test/released-python)
+usage: mixed.py FOLDER [last | earlier | CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/test/released-python)
 """
 
 from __future__ import annotations
@@ -598,6 +598,8 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
         jobs,
     ],
 }
+PAIRS["80433a76"] = [both_ways, *PAIRS["7d65a64c"]]
+LAST = list(PAIRS)[-1]
 
 
 def main() -> None:
@@ -609,7 +611,11 @@ def main() -> None:
         runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
     runs += [(values_across, ("ffc4d814",)), (behind_a_leaf, ("7d65a64c",))]
-    chosen = sys.argv[2:] or [check.__name__ for check, _ in runs]
+    chosen = sys.argv[2:]
+    if chosen in (["last"], ["earlier"]):
+        wants_last = chosen.pop() == "last"
+        runs = [(check, versions) for check, versions in runs if (set(versions) <= {LAST, TODAY}) == wants_last]
+    chosen = chosen or [check.__name__ for check, _ in runs]
     if unknown := set(chosen) - {check.__name__ for check, _ in runs}:
         sys.exit(f"there is no such check: {', '.join(sorted(unknown))}")
     failed = 0

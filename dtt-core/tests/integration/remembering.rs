@@ -282,6 +282,12 @@ async fn logs_of_7d65a64c_open_whole() {
     listed_logs_open_whole("7d65a64c").await;
 }
 
+/// The scripts of the two releases before it wrote its files.
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_80433a76_open_whole() {
+    listed_logs_open_whole("80433a76").await;
+}
+
 async fn listed_logs_open_whole(commit: &str) {
     let (testnet, folder) = (Testnet::new().unwrap(), Folder::new(commit));
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/released/{commit}/data"));
