@@ -27,7 +27,7 @@ help:
 
 ##@ Start here
 
-demo: ## Four processes, in C, C++, Rust and Python, meet over an embedded DHT and hear each other (no network needed)
+demo: ## Four processes, in C, C++, Rust and Python, meet over an embedded DHT and exchange messages (no network needed)
 	@tools/need cargo cc
 	@echo "demo: building (the first time takes some minutes: iroh is large)"
 	@$(BUILD) $(PROGRAMS)
@@ -35,7 +35,7 @@ demo: ## Four processes, in C, C++, Rust and Python, meet over an embedded DHT a
 
 test: ## The engine, a sample of the simulation, C, Python and the command; needs only Rust, a C compiler and Python
 	@tools/need cargo cc python3
-	@tools/test/run short
+	@tools/test/run basic
 
 install: library ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
 	@PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" \
@@ -91,6 +91,7 @@ test-c: ## libdtt alone, as C and C++ programs see it: gcc and clang, shared and
 	@tools/need cargo cc c++ python3 pkg-config
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/c
+	@tools/test/c conformance
 	@tools/test/c valgrind
 
 test-python: ## The Python package alone: lint, types, every test, and the wheel in an empty environment
@@ -99,17 +100,20 @@ test-python: ## The Python package alone: lint, types, every test, and the wheel
 	@tools/test/python && tools/test/python alone && tools/dist/python-wheel && tools/test/python wheel
 
 test-kotlin: ## The Kotlin library alone: JUnit, and programs that use its jar (Java 17, Maven)
-	@tools/need cargo cc mvn java
+	@tools/need cargo cc javac mvn python3 unzip
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/kotlin
 
 test-swift: ## The Swift package alone: its tests, and programs that use it (Swift 6, or root and mmdebstrap)
-	@tools/need cargo cc
+	@tools/need cargo cc python3
+	@tools/swift/needs
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/swift
 
-test-web: web ## The package for browsers alone: the conformance suite, pages in Chromium and Firefox, bundlers and proxies
+test-web: ## The package for browsers alone: the conformance suite, pages in Chromium and Firefox, bundlers and proxies
 	@bindings/web/tools/needs chromium firefox-esr openssl caddy nginx
+	@$(MAKE) --no-print-directory web
+	@bindings/web/tools/lint
 	@bindings/web/tools/with-services bindings/web/tools/test
 
 test-windows: ## The libraries and the Python package for Windows, under Wine (Debian: wine64, mingw-w64)
@@ -119,7 +123,7 @@ test-windows: ## The libraries and the Python package for Windows, under Wine (D
 
 # A language that is a folder of its own: make test-go, make test-node.
 test-%: %/tools/test
-	@tools/need cargo cc
+	@tools/need cargo cc python3
 	@$*/tools/needs
 	@$(BUILD) --workspace --lib --bins
 	@$*/tools/test
@@ -128,7 +132,7 @@ test-%: %/tools/test
 
 OPTIMIZED = --config lab/optimized.toml --workspace
 
-simulate: ## Whole nodes in virtual time, with faults by a seed, held against the guarantees: SEEDS=0..1000 WITH=Managed
+simulate: ## Whole nodes in virtual time, with faults by a seed, checked against the guarantees: SEEDS=0..1000 WITH=Managed
 	@tools/need cargo cc
 	@$(BUILD) $(OPTIMIZED) --bin dtt-lab-delivery
 	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000) $(if $(WITH),--with $(WITH))
@@ -148,13 +152,14 @@ interop: ## Live swarms with the peer implementation in network namespaces (root
 	@tools/need cargo cc ip
 	@$(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
 
-hearing: ## How long living members are deaf to each other: real processes that start together and are killed; a table (15 min, as root 30)
+hearing: ## Delivery outages under churn: real processes that start together and are killed; a table (15 min, as root 30)
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
 	@$(BUILT)/lab/dtt-lab-net hearing
 
 deadlines: ## The promised times of closing and of a relay's takeover, which the tests only bound loosely; on an idle machine (root)
-	@tools/need cargo cc c++ python3 pkg-config ip nft
+	@tools/need cargo cc c++ python3 pkg-config
+	@tools/lab/netlab-needs
 	@$(BUILD) $(PROGRAMS)
 	@DTT_DEADLINES=1 $(CARGO) test --locked --workspace --test integration -- --nocapture --test-threads 1 \
 		does_not_wait_for_it does_not_hold_up_a_close
@@ -176,7 +181,7 @@ mutants: ## Plants bugs in the replica, or in MACHINE=values/proto, and lists in
 	  --file 'dtt-core/src/$(MACHINE)/**' --gitignore true --output target \
 	  --shuffle --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- $(subst /,::,$(MACHINE))
 
-soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers, the packages (root, hours)
+soak: ## Soak tests: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers, the packages (root, hours)
 	@tools/need cargo cc c++ python3 pkg-config cargo-fuzz
 	@tools/test/soak
 
@@ -193,10 +198,12 @@ bench: ## One benchmark: NAME=rivals (root, 35 min), local, values, fleet, backu
 # On this system rustc links with lld, which keeps only one of several equal functions.
 COMMA = ,
 FOLD = $(if $(filter x86_64-unknown-linux-gnu,$(shell rustc -vV | sed -n 's/^host: //p')),-C link-arg=-Wl$(COMMA)--icf=all)
+SHARED = $(if $(filter Darwin,$(shell uname -s)),dylib,so)
 
-library: ## libdtt for others, optimized and stripped: target/release/libdtt.so and libdtt.a
+library: ## libdtt as it is shipped, optimized and stripped: target/release/libdtt.so and libdtt.a
 	@tools/need cargo cc
 	@$(CARGO) rustc --profile $(PROFILE) --locked --package dtt-ffi --lib --crate-type cdylib,staticlib --features no-trace -- $(FOLD)
+	@tools/dist/strip "$(BUILT)/$(PROFILE)/libdtt.$(SHARED)"
 
 jar: ## The Kotlin library with the optimized libdtt of this system inside, in Maven's local repository (Java 17, Maven)
 	@tools/need cargo cc mvn java
@@ -211,7 +218,6 @@ web: ## The npm package for browsers, in target/web, and the relay and the Pytho
 	@bindings/web/tools/build
 
 dist: ## A release in target/dist/packages: wheels, C archives, npm packages, a jar, checksums. TARGET= picks systems (20 min or more each)
-	@tools/need cargo cc python3 rustup npm mvn java
 	@PROFILE="$(PROFILE)" tools/dist/build $(TARGET)
 
 dist-check: ## Install what `make dist` has made outside the checkout, without Rust, and let each package talk to another member
@@ -221,15 +227,15 @@ dist-check: ## Install what `make dist` has made outside the checkout, without R
 
 ##@ Generated files
 
-options: ## Make anew what comes from the tables of options and statistics: docs/options.md, and what other languages have of them
-	@tools/need cargo cc
+options: ## Regenerate the options and statistics of the manual and of every language from the engine's tables
+	@tools/need cargo cc gofmt python3
 	@tools/generate/options
 
-header: ## Make include/dtt.h anew from the comments of dtt-ffi
+header: ## Regenerate include/dtt.h from the comments of dtt-ffi
 	@tools/need cbindgen
 	@tools/generate/header
 
-bindings: ## Make the generated part of the Swift and Kotlin bindings anew
+bindings: ## Regenerate the Swift and Kotlin bindings
 	@tools/need cargo cc uniffi-bindgen
 	@$(BUILD) --lib
 	@tools/generate/bindings

@@ -71,6 +71,31 @@ finish() {
   exit
 }
 
+# run_tiers [short | long]: calls the script's function `short_tier` or `long_tier`, or both, and finishes.
+run_tiers() {
+  case ${1-} in
+    short) short_tier ;;
+    long) long_tier ;;
+    '') short_tier; jobs_done; long_tier ;;
+    *) echo "usage: $0 [short | long]" >&2; exit 2 ;;
+  esac
+  finish
+}
+
+# cached_build FOLDER FUNCTION COMPILER_VERSION INPUT ...: lets the function build in an empty FOLDER, unless FOLDER has a complete
+# build of the same input files and folders.
+cached_build() {
+  local folder=$1 builder=$2 compiler=$3 digest; shift 3
+  digest=$(set -o pipefail; find "$@" -type f -exec cksum {} + | LC_ALL=C sort | cksum) || return
+  [ "$(cat "$folder/inputs" 2>/dev/null)" != "$folder $compiler $digest" ] || return 0
+  rm -rf "$folder" && mkdir -p "$folder" && "$builder" && echo "$folder $compiler $digest" >"$folder/inputs"
+}
+
+# node_modules FOLDER: installs the folder's locked npm packages, unless they are up to date.
+node_modules() {
+  [ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ] || (cd "$1" && npm ci --prefer-offline --no-audit --no-fund)
+}
+
 # build_program COMPILER PROGRAM [OPTION ...] SOURCE -- LIBRARY ...: in two steps, since ccache caches no call that links.
 build_program() {
   local compiler=$1 program=$2 ccache arguments=(); shift 2
@@ -106,10 +131,10 @@ python_environment() {
 }
 
 # The directories of tests/released, oldest first. Each has only the programs that no earlier one has.
-releases=(968e457 a237211 3bf6ea1 52550ea ffc4d814 7d65a64c)
-# The bytes of the last release's libdtt.so from `make library` on x86_64 Linux, to the nearest kB.
+releases=(968e457 a237211 3bf6ea1 52550ea ffc4d814 7d65a64c 80433a76)
+# The bytes of the last release's libdtt.so from `make library` on x86_64 Linux, to the nearest 100 kB.
 # shellcheck disable=SC2034
-released_library_size=15496000
+released_library_size=16000000
 
 # released_files PATTERN: the files tests/released/*/PATTERN, oldest first.
 released_files() {

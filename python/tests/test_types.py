@@ -12,9 +12,9 @@ PYTHON = Path(__file__).parents[1]
 
 
 @pytest.fixture(scope="module")
-def cache(tmp_path_factory: pytest.TempPathFactory) -> str:
+def cache() -> str:
     """With it, mypy analyzes the standard library and the dependencies once."""
-    return str(tmp_path_factory.mktemp("mypy"))
+    return str(PYTHON.parent / "target/python/mypy")
 
 
 def _run(*command: str, cwd: Path = PYTHON) -> None:
@@ -47,6 +47,7 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
             "../docs/pictures",
             "../tools/manual",
             "../tools/generate",
+            "../tools/test/suites.py",
             "../lab/fuzz/corpus.py",
         ],
         ["tests", "../tests/conformance"],
@@ -76,6 +77,6 @@ def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
     where += ["../lab/bench/sessions.py", "../lab/bench/backup.py", "../tools/manual"]
     where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
-    where += ["../lab/fuzz/corpus.py"]
+    where += ["../lab/fuzz/corpus.py", "../tools/test/suites.py"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)
