@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds calls.ini against the engine, the languages and the conformance suite, and writes the manual's page of names."""
+"""Checks calls.ini against the engine, the languages and the conformance suite, or writes its lists of names."""
 
 from __future__ import annotations
 
@@ -14,9 +14,6 @@ from pathlib import Path
 
 import declarations
 
-PAGE = "docs/languages/names.md"
-#: The page is generated from this line on.
-MARKER = "<!-- Generated from tests/conformance/calls.ini by calls.py: do not edit below. -->\n"
 TITLES = {
     "python": "Python",
     "c": "C",
@@ -69,8 +66,6 @@ class Table:
     sources: dict[str, str]
     #: The patterns of the exports that have no rows.
     outside: list[str]
-    #: For each type, the pattern of its names in each language.
-    patterns: dict[str, dict[str, str]]
 
 
 def snake(name: str) -> str:
@@ -113,13 +108,11 @@ def read_table(root: Path) -> Table:
     ini = configparser.ConfigParser(interpolation=None, delimiters=("=",))
     ini.read(root / "tests/conformance/calls.ini", encoding="utf-8")
     rows = []
-    patterns_by_type = {}
     for title in ini.sections():
         type, _, members = title.partition(".")
         if not members:
             continue
         patterns = by_language(ini["patterns"]) | by_language(ini[type])
-        patterns_by_type[type] = {language: patterns[language] for language in TITLES if language in patterns}
         entries = by_language(ini[title])
         for member in members.split():
             cells = {}
@@ -130,7 +123,7 @@ def read_table(root: Path) -> Table:
             in_suite = entries.get("suite", member)
             rows.append(Row(type, member, cells, None if in_suite.startswith("none: ") else in_suite))
     sources = {title: ini[title]["source"] for title in ini.sections() if "source" in ini[title]}
-    return Table(rows, sources, " ".join(ini["outside"].values()).split(), patterns_by_type)
+    return Table(rows, sources, " ".join(ini["outside"].values()).split())
 
 
 def engine_problems(root: Path, table: Table) -> Iterator[str]:
@@ -173,97 +166,40 @@ def suite_problems(root: Path, table: Table) -> Iterator[str]:
             yield f"the conformance suite does not use {row.type}.{row.member}"
 
 
-def by_pattern(patterns: Mapping[str, str], language: str, type: str, member: str) -> Name | Hole:
-    pattern = patterns.get(language, patterns["node"])
-    return cell(pattern, pattern, spellings(type, member))
+def shown(entry: Name | Hole) -> str:
+    return f"`{entry}`" if isinstance(entry, Name) else f"None. {entry.reason}"
 
 
-def java_getter(type: str, member: str) -> Name:
-    """The general rule covers these names too."""
-    return Name(type, spellings(type, member)["getter"], "")
-
-
-def exceptions(table: Table, row: Row) -> dict[str, Name | Hole]:
-    """The cells that the spelling rule of the row's type does not give."""
-    found = {}
-    for language, entry in row.cells.items():
-        regular = by_pattern(table.patterns[row.type], language, row.type, row.member)
-        if language == "browser" and entry == row.cells["node"]:
-            continue
-        if language == "java" and entry == java_getter(row.type, row.member):
-            continue
-        if entry != regular:
-            found[language] = entry
-    return found
-
-
-def own_rule(table: Table, type: str, placeholder: str) -> dict[str, Name | Hole]:
-    """How a type spells a name, in the languages in which it departs from the general rule."""
-    patterns = table.patterns[type]
-    general = table.patterns[FUNCTIONS]
-    differing = [language for language in patterns if patterns[language] != general.get(language)]
-    rule = {language: by_pattern(patterns, language, type, placeholder) for language in differing}
-    return {language: entry for language, entry in rule.items() if entry != java_getter(type, placeholder)}
-
-
-def listing(type: str, cells: Mapping[str, Name | Hole], reasons: list[str]) -> str:
-    """Names each spelling once, after the languages that have it. Adds the reasons of holes to `reasons`."""
-    languages: dict[str, list[str]] = {}
-    for language, entry in cells.items():
-        if isinstance(entry, Name):
-            is_own_type = entry.scope in (type, snake(type))
-            shown = f"`{Name('', entry.member, entry.parameter) if is_own_type else entry}`"
-        else:
-            if entry.reason not in reasons:
-                reasons.append(entry.reason)
-            shown = f"note {reasons.index(entry.reason) + 1}"
-        languages.setdefault(shown, []).append(TITLES[language])
-    parts = []
-    for shown, titles in languages.items():
-        is_everywhere = {*titles, TITLES["browser"]} == set(TITLES.values())
-        parts.append(f"{'all' if is_everywhere else ', '.join(titles)}: {shown}")
-    return "; ".join(parts)
-
-
-def page(table: Table) -> str:
-    reasons: list[str] = []
-    lines = []
-    for type in table.patterns:
-        rows = [row for row in table.rows if row.type == type]
-        lines += [f"\n## {'Functions' if type == FUNCTIONS else f'`{type}`'}\n"]
-        lines += ["| Rust | other languages |", "|---|---|"]
-        # Members that every language treats alike share a line.
+def page(table: Table, language: str) -> str:
+    title = TITLES[language]
+    lines = [f"# All names: {title}\n", "`call(x)` stands for the argument `x` of that call."]
+    for type in dict.fromkeys(row.type for row in table.rows):
+        heading = "Functions" if type == FUNCTIONS else f"`{type}`"
+        lines += [f"\n## {heading}\n", f"| Rust | {title} |", "|---|---|"]
+        # Members that have the same form in this language share a line.
         members: dict[str, list[str]] = {}
-        for row in rows:
-            first = next(it for it in rows if it.cells == row.cells)
-            is_variant = first is not row and row.has_names() and exceptions(table, row) != exceptions(table, first)
-            cells = f"as `{first.member}`" if is_variant else listing(type, exceptions(table, row), reasons)
-            members.setdefault(cells, []).append(f"`{row.member}`")
-        placeholder = "AnyName" if rows[0].member[0].isupper() else "any_name"
-        if rule := own_rule(table, type, placeholder):
-            lines.append(f"| *rule for `{placeholder}`* | {listing(type, rule, reasons)} |")
-        if regular := members.pop("", None):
-            lines.append(f"| {', '.join(regular)} | by the rule |")
-        lines += [f"| {', '.join(names)} | {cells} |" for cells, names in members.items()]
-    lines += ["\n## Notes\n", *(f"{number}. {reason}" for number, reason in enumerate(reasons, 1))]
+        for row in table.rows:
+            if row.type == type:
+                members.setdefault(shown(row.cells[language]), []).append(f"`{row.member}`")
+        lines += [f"| {', '.join(names)} | {form} |" for form, names in members.items()]
     return "\n".join(lines) + "\n"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--check", action="store_true", help="only compare the page")
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--check", action="store_true", help="check the table (the default)")
+    action.add_argument("--pages", type=Path, metavar="FOLDER", help="write a Markdown page for each language")
     parser.add_argument("--root", type=Path, default=Path(__file__).resolve().parents[2], help="the checkout")
     options = parser.parse_args()
     root, table = options.root, read_table(options.root)
+    if options.pages:
+        options.pages.mkdir(parents=True, exist_ok=True)
+        for language in TITLES:
+            (options.pages / f"{language}.md").write_text(page(table, language), encoding="utf-8")
+        return 0
+
     problems = [*engine_problems(root, table), *language_problems(root, table), *suite_problems(root, table)]
-
-    present = (root / PAGE).read_text(encoding="utf-8")
-    wanted = present.partition(MARKER)[0] + MARKER + page(table)
-    if not options.check:
-        (root / PAGE).write_text(wanted, encoding="utf-8")
-    elif present != wanted:
-        problems.append(f"{PAGE} is stale: run tests/conformance/calls.py")
-
     untested = sum(row.has_names() and not row.in_suite for row in table.rows)
     print(*problems, f"{len(table.rows)} rows, {untested} that no scenario can use", sep="\n")
     return 1 if problems else 0

@@ -47,6 +47,16 @@ nav:
       - docs/languages/kotlin.md
       - docs/languages/swift.md
       - docs/languages/names.md
+      - All names:
+          - Python: docs/languages/names/python.md
+          - C: docs/languages/names/c.md
+          - C++: docs/languages/names/cpp.md
+          - Go: docs/languages/names/go.md
+          - Node.js: docs/languages/names/node.md
+          - Browser: docs/languages/names/browser.md
+          - Java: docs/languages/names/java.md
+          - Kotlin: docs/languages/names/kotlin.md
+          - Swift: docs/languages/names/swift.md
       - docs/reference/api.md
   - Guides:
       - docs/guides/packages.md
@@ -85,6 +95,4 @@ nav:
       - Benchmarks:
           - docs/internals/benchmarks/speed.md
           - docs/internals/benchmarks/network.md
-          - docs/internals/benchmarks/dht.md
-          - docs/internals/benchmarks/simulation.md
       - CONTRIBUTING.md

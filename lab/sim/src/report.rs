@@ -67,7 +67,7 @@ pub(crate) struct Check {
 fn disconnected_limit(scenario: &str) -> f64 {
     // Any change of the engine gives a seed another course, so a measured figure moves a little.
     const TOLERANCE: f64 = 1.1;
-    // The two figures are stated in docs/internals/benchmarks/simulation.md.
+    // Runs of these two scenarios can reach these figures.
     match scenario {
         "sessions-100-10s" => 0.121 * TOLERANCE,
         "sessions-1000-10s" => 0.113 * TOLERANCE,

@@ -44,7 +44,7 @@ def options_table(level: str, group: Group) -> str:
     text = f"{level} {owner}: `{group.name}`\n\n{group.doc}\n\n"
     text += "| key | type | default | limits | what it does |\n|---|---|---|---|---|\n"
     for it in group.options:
-        text += f"| `{it.key}` | {it.kind_name} | `{it.default}` | {it.limits} | {it.doc}{it.since_note} |\n"
+        text += f"| `{it.key}` | {it.kind_name} | `{it.default}` | {it.limits} | {it.doc} |\n"
     return text
 
 
