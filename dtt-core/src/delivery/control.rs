@@ -88,11 +88,14 @@ impl HasMessage {
 /// The greatest `max_message_size`.
 const MAX_ENVELOPE: usize = 1 << 20;
 
+/// A watch may be silent for its whole lifetime, or have a frame for each message or value.
+pub(crate) const WATCH_POLICY: Policy =
+    Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), max_frames: usize::MAX, ..Policy::BULK };
+
 impl FrameRequest for Watch {
     const KIND: u8 = 7;
     const NAME: &str = "watch";
-    const POLICY: Policy =
-        Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), keeps_connection: true, ..Policy::BULK };
+    const POLICY: Policy = Policy { keeps_connection: true, ..WATCH_POLICY };
 }
 
 impl FrameRequest for Want {

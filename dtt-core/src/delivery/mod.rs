@@ -41,7 +41,7 @@ mod voided;
 #[cfg(feature = "net")]
 pub(crate) use self::{
     client::{Client, Fallback, Fetched, confirms},
-    control::{GetMessages, HasMessage},
+    control::{GetMessages, HasMessage, WATCH_POLICY},
     cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
     gate::{Authors, Gate, Standing},

@@ -1,7 +1,7 @@
 //! The control requests of retained values.
 
 use crate::{
-    delivery::timers::WATCH_LIFETIME,
+    delivery::WATCH_POLICY,
     peers::{FrameRequest, Policy},
     wire::v2::values::{GetVoidedValues, WatchValues},
 };
@@ -9,8 +9,7 @@ use crate::{
 impl FrameRequest for WatchValues {
     const KIND: u8 = 12;
     const NAME: &str = "values";
-    const POLICY: Policy =
-        Policy { frame_timeout: WATCH_LIFETIME.saturating_mul(2), max_follow_up: 64 << 10, ..Policy::BULK };
+    const POLICY: Policy = Policy { max_follow_up: 64 << 10, ..WATCH_POLICY };
 }
 
 impl FrameRequest for GetVoidedValues {

@@ -34,9 +34,6 @@ use crate::{
     },
 };
 
-/// The most frames of a response.
-const MAX_FRAMES: usize = 1 << 17;
-
 /// Frames that the caller sends after its request, while it reads the response.
 pub(crate) type FollowUpQueue = mpsc::UnboundedReceiver<Bytes>;
 
@@ -156,8 +153,8 @@ impl Exchange {
                 () = sleep(timers::RESPONSE_PROBE_AFTER), if self.policy.probes => self.peers.probe(&self.peer, timers::RESPONSE_PROBE_AFTER),
             }
         };
-        self.count += 1;
-        if frame.is_some() && self.count >= MAX_FRAMES {
+        self.count = self.count.saturating_add(1);
+        if frame.is_some() && self.count >= self.policy.max_frames {
             return Err(StreamError::Refused("the response has too many frames"));
         }
         Ok(frame.map(|frame| (frame.freeze(), self)))
