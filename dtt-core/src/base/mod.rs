@@ -3,6 +3,8 @@
 //! It owns the node's mode, and offers errors, ids, ranges, randomness, backoff, rate limiting, and the traits that the simulation
 //! implements in place of a machine. The files in `page` replace their namesakes in a browser.
 
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(crate) mod active_map;
 pub(crate) mod backoff;
 #[cfg(feature = "net")]
 pub(crate) mod clock;

@@ -17,8 +17,9 @@ mod eviction;
 mod leaving;
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeSet, HashSet},
     future::poll_fn,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -46,12 +47,14 @@ use super::{
     peer_data,
     plumtree::{Gossip, Message as Tree, Plumtree, Scope},
     readers::Readers,
+    readiness::Readiness,
     timers,
     topics::Topics,
     validation::{Batch, Received, admit},
 };
 use crate::{
     base::{
+        active_map::ActiveMap,
         overload::SteppedClock,
         random,
         time::{Instant, Timer},
@@ -117,8 +120,11 @@ pub(super) struct GossipDriver {
     neighbors: HashSet<EndpointId>,
     /// Neighbors that were evicted as unresponsive, while their connections stay open.
     evicted_suspects: HashSet<EndpointId>,
-    /// Boxed, since a B-tree node allocates eleven values at once.
-    links: BTreeMap<EndpointId, Box<Link>>,
+    /// A link is idle while its queue is empty, and nothing has woken it.
+    links: ActiveMap<EndpointId, Link>,
+    readiness: Arc<Readiness>,
+    /// The peers whose streams may have a message.
+    readable: BTreeSet<EndpointId>,
     /// The peer whose messages were taken last. The next round begins with the peer after it.
     last: Option<EndpointId>,
     timers: Timers<Due>,
@@ -167,7 +173,9 @@ impl GossipDriver {
             readers: Readers::default(),
             neighbors: HashSet::new(),
             evicted_suspects: HashSet::new(),
-            links: BTreeMap::new(),
+            links: ActiveMap::default(),
+            readiness: Arc::default(),
+            readable: BTreeSet::new(),
             last: None,
             timers,
             is_stall_check_scheduled: false,
@@ -191,9 +199,14 @@ impl GossipDriver {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         for _ in 0..ROUNDS_PER_POLL {
+            for peer in self.readiness.take(cx) {
+                if self.links.get_mut(&peer).is_some() {
+                    self.readable.insert(peer);
+                }
+            }
             let mut progressed = self.poll_controls(cx) | self.poll_timers(cx);
             self.readers.poll(cx);
-            progressed |= self.poll_messages(cx) | self.poll_broadcasts(cx) | self.poll_links(cx);
+            progressed |= self.poll_messages(cx) | self.poll_broadcasts(cx) | self.poll_links();
             progressed |= self.poll_leaving(cx);
             if self.has_left(cx) {
                 return Poll::Ready(());
@@ -283,6 +296,7 @@ impl GossipDriver {
     fn receive_from(&mut self, incoming: Incoming) {
         let (peer, connection) = (incoming.peer, incoming.connection);
         let max_message_size = self.common.max_message_size;
+        self.readable.insert(peer);
         if !self.link(peer).receive_from(incoming, max_message_size) {
             self.common.peers.refuse_more(&peer, connection);
         }
@@ -291,9 +305,9 @@ impl GossipDriver {
     /// Reads messages from the peers, round-robin.
     fn poll_messages(&mut self, cx: &mut Context<'_>) -> bool {
         let (mut progressed, mut left) = (false, MESSAGES_PER_ROUND);
-        let later = self.links.keys().copied().filter(|peer| Some(*peer) > self.last);
+        let later = self.readable.iter().copied().filter(|peer| Some(*peer) > self.last);
         let order: Vec<EndpointId> =
-            later.chain(self.links.keys().copied().filter(|peer| Some(*peer) <= self.last)).collect();
+            later.chain(self.readable.iter().copied().filter(|peer| Some(*peer) <= self.last)).collect();
         let mut congested = self.congested_neighbors();
         for peer in order {
             while left > 0
@@ -301,9 +315,12 @@ impl GossipDriver {
                 && self.readers.have_capacity()
                 && congested.iter().all(|other| *other == peer)
             {
-                let Some(link) = self.links.get_mut(&peer) else { break };
                 let Common { peers, max_message_size, .. } = &self.common;
-                let Poll::Ready(message) = link.poll_message(peers, *max_message_size, cx) else { break };
+                let polled = self.links.get_mut(&peer).map(|link| link.poll_message(peers, *max_message_size));
+                let Some(Poll::Ready(message)) = polled else {
+                    self.readable.remove(&peer);
+                    break;
+                };
                 (progressed, self.last) = (true, Some(peer));
                 if let Some(received) = self.batch.push(peer, message, &self.tree) {
                     left -= 1;
@@ -339,7 +356,8 @@ impl GossipDriver {
 
     /// While a neighbor's queue is full, the other peers are not read.
     fn congested_neighbors(&self) -> Vec<EndpointId> {
-        let congested = self.links.iter().filter(|(peer, link)| !link.can_forward() && self.neighbors.contains(*peer));
+        let congested =
+            self.links.active().filter(|(peer, link)| !link.can_forward() && self.neighbors.contains(*peer));
         congested.map(|(peer, _)| *peer).collect()
     }
 
@@ -347,7 +365,7 @@ impl GossipDriver {
     fn can_broadcast(&self) -> bool {
         let links = self.links.iter().filter(|(peer, _)| self.neighbors.contains(*peer)).map(|(_, link)| link);
         let fastest = || links.clone().filter(|it| !it.skips()).map(|it| (it.last_broadcast, it.can_broadcast())).max();
-        self.links.values().all(|link| link.can_broadcast())
+        self.links.active().all(|(_, link)| link.can_broadcast())
             || links.clone().all(|link| link.allows_broadcast()) && fastest().is_none_or(|(_, has_room)| has_room)
     }
 
@@ -365,16 +383,16 @@ impl GossipDriver {
     }
 
     /// Writes the send queues, and drops unreachable peers. Returns whether there was progress.
-    fn poll_links(&mut self, cx: &mut Context<'_>) -> bool {
-        let queued = |links: &BTreeMap<EndpointId, Box<Link>>| links.values().map(|link| link.queued()).sum::<usize>();
+    fn poll_links(&mut self) -> bool {
+        let queued = |links: &ActiveMap<EndpointId, Link>| links.active().map(|(_, link)| link.queued()).sum::<usize>();
         let (before, mut progressed) = (queued(&self.links), false);
         // On leaving, all pending broadcasts move into the links, which may exceed their limit until the deadline.
         let is_leaving = self.leaving.is_some();
         // The loss of one peer may give others something to send.
         loop {
             let peers = &self.common.peers;
-            let lost = self.links.iter_mut().filter_map(|(peer, link)| {
-                let ends = link.poll_send(peers, cx).is_ready();
+            let lost = self.links.active_mut().filter_map(|(peer, link)| {
+                let ends = link.poll_send(peers).is_ready();
                 if !is_leaving && link.is_overfull() {
                     tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer asks for more than it takes");
                     link.take_incoming();
@@ -389,12 +407,17 @@ impl GossipDriver {
             progressed = true;
             lost.into_iter().for_each(|peer| self.disconnect(peer));
         }
-        self.links.retain(|peer, link| !link.is_idle() || self.neighbors.contains(peer));
+        let unused = self.links.active().filter(|(peer, link)| link.is_unused() && !self.neighbors.contains(*peer));
+        for peer in Vec::from_iter(unused.map(|(peer, _)| *peer)) {
+            self.links.remove(&peer);
+        }
+        self.links.set_aside(|_, link| !link.is_unsent() && !link.waits_for_a_stream());
         progressed || queued(&self.links) < before
     }
 
     fn link(&mut self, peer: EndpointId) -> &mut Link {
-        self.links.entry(peer).or_insert_with(|| Link::new(self.topic, self.access.clone(), peer).into())
+        self.links
+            .get_or_insert_with(peer, || Link::new(self.topic, self.access.clone(), peer, self.readiness.waker(peer)))
     }
 
     /// Passes an event to the state machine, and does what the state machine asks for.
@@ -536,7 +559,9 @@ impl GossipDriver {
                 self.inbox.neighborhood.send_if_modified(|it| it.kinds.remove(peer).is_some());
                 self.tree.neighbor_down(*peer);
                 self.plan_epoch(peer);
-                self.links.entry(*peer).and_modify(|link| link.flow = Flow::default());
+                if let Some(link) = self.links.get_mut(peer) {
+                    link.flow = Flow::default();
+                }
             }
             _ => {}
         }

@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     io,
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
 };
 
 use bytes::{Buf, Bytes};
@@ -60,6 +60,8 @@ pub(super) struct Link {
     proven: Option<Period>,
     unproven_since: Option<Instant>,
     peer: EndpointId,
+    /// Woken when [`Link::poll_message`] or [`Link::poll_send`] may get further.
+    waker: Waker,
     state: SendState,
     /// Ready when the connection in use has ended. The value tells whether the peer may still be there.
     ended: Option<BoxFuture<'static, bool>>,
@@ -92,7 +94,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(topic: TopicId, access: Access, peer: EndpointId) -> Self {
+    pub(super) fn new(topic: TopicId, access: Access, peer: EndpointId, waker: Waker) -> Self {
         Self {
             topic,
             access,
@@ -101,6 +103,7 @@ impl Link {
             proven: None,
             unproven_since: None,
             peer,
+            waker,
             state: SendState::None,
             ended: None,
             queue: VecDeque::new(),
@@ -186,7 +189,10 @@ impl Link {
             return false;
         }
         self.unproven_since = None;
-        self.incoming.retain(|incoming| !is_over(incoming.period));
+        // The stream after a dropped one has not been polled yet.
+        if self.incoming.extract_if(.., |incoming| is_over(incoming.period)).count() > 0 {
+            self.waker.wake_by_ref();
+        }
         if is_unproven {
             self.proven = None;
         }
@@ -262,7 +268,7 @@ impl Link {
     }
 
     /// Whether nothing is in progress in either direction.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(super) fn is_unused(&self) -> bool {
         matches!(self.state, SendState::None) && self.queue.is_empty() && self.incoming.is_empty()
     }
 
@@ -299,12 +305,8 @@ impl Link {
     }
 
     /// The next message of the peer. If the peer sends something that is not a message, its connection is closed.
-    pub(super) fn poll_message(
-        &mut self,
-        peers: &Peers,
-        max_message_size: usize,
-        cx: &mut Context<'_>,
-    ) -> Poll<Message> {
+    pub(super) fn poll_message(&mut self, peers: &Peers, max_message_size: usize) -> Poll<Message> {
+        let cx = &mut Context::from_waker(&self.waker);
         if let Some(permit) = &self.read_permit
             && !ready!(permit.poll(cx))
         {
@@ -341,7 +343,9 @@ impl Link {
     }
 
     /// Writes the queue. Ready when the peer can no longer be reached.
-    pub(super) fn poll_send(&mut self, peers: &Peers, cx: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_send(&mut self, peers: &Peers) -> Poll<()> {
+        let waker = self.waker.clone();
+        let cx = &mut Context::from_waker(&waker);
         loop {
             if let Some(Poll::Ready(is_there)) = self.ended.as_mut().map(|ended| ended.poll_unpin(cx))
                 && !(is_there && self.reopen(peers))

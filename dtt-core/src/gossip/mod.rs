@@ -32,6 +32,8 @@ pub mod plumtree;
 #[cfg(feature = "net")]
 mod readers;
 #[cfg(feature = "net")]
+mod readiness;
+#[cfg(feature = "net")]
 mod service;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod timers;

@@ -48,7 +48,11 @@ impl GossipDriver {
     fn adopt_epoch(&mut self, epoch: Epoch, from: Option<EndpointId>) {
         if self.inbox.epoch.borrow().is_none_or(|(own, _)| own < epoch) {
             self.inbox.epoch.send_replace(Some((epoch, Instant::now())));
-            let others = self.links.keys().copied().filter(|peer| self.neighbors.contains(peer) && Some(*peer) != from);
+            let others = self
+                .links
+                .iter()
+                .map(|(peer, _)| *peer)
+                .filter(|peer| self.neighbors.contains(peer) && Some(*peer) != from);
             others.collect::<Vec<_>>().into_iter().for_each(|peer| self.send_epoch(peer));
         }
     }

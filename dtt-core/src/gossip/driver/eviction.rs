@@ -65,7 +65,7 @@ impl GossipDriver {
     /// Evicts neighbors that read little or nothing.
     pub(super) fn evict_stalled(&mut self) {
         self.is_stall_check_scheduled = false;
-        let stalled = self.links.iter_mut().filter_map(|(peer, link)| {
+        let stalled = self.links.active_mut().filter_map(|(peer, link)| {
             let waits = link.waits_for_a_stream();
             if waits {
                 self.common.peers.warn_of_stream_limit(peer);
@@ -76,7 +76,7 @@ impl GossipDriver {
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a neighbor takes nothing");
             if waits { self.disconnect(peer) } else { self.evict(peer) }
         }
-        if self.links.values().any(|link| link.is_unsent()) {
+        if self.links.active().any(|(_, link)| link.is_unsent()) {
             self.schedule_stall_check();
         }
     }

@@ -107,6 +107,6 @@ impl GossipDriver {
 
     /// The number of acknowledgments received from all linked peers.
     fn acknowledged(&self) -> u64 {
-        self.links.keys().map(|peer| self.common.peers.acknowledged(peer)).sum()
+        self.links.iter().map(|(peer, _)| self.common.peers.acknowledged(peer)).sum()
     }
 }
