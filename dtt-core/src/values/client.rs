@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{
     proto::{Arrival, Handle},
-    service::{Task, Values},
+    service::Values,
     timers,
 };
 use crate::{
@@ -50,7 +50,7 @@ impl Client {
         let (requests, follow_up) = mpsc::unbounded_channel();
         let mut response = self.control.call(peer, &watch, Some(follow_up)).await?;
         let mut timer = ResponseTimer::new(&self.control.peers, peer, timers::RESPONSE_TIMEOUT);
-        let wakeup = self.values.wakeup(Task::Link(self.link));
+        let wakeup = self.values.wakeup(self.link);
         loop {
             let awaits_response = self.values.update(|machine| {
                 while let Some(request) = machine.next_request(self.link) {

@@ -34,12 +34,16 @@ impl Values {
         let mut log_status = self.delivery.log.as_ref().map(|log| log.status());
         let mut flush: Option<BoxFuture<'_, Option<u64>>> = None;
         let mut link_table = self.delivery.links.subscribe();
+        let mut revision = 0;
         loop {
             let changed = self.changed.notified();
-            let links = self.read(|machine| BTreeSet::from_iter(machine.links()));
-            tasks.retain(|link, _| links.contains(link));
-            for link in links {
-                tasks.entry(link).or_insert_with(|| self.spawn(link, &control));
+            let present = self.read(Machine::links_revision);
+            if std::mem::replace(&mut revision, present) != present {
+                let links = self.read(|machine| BTreeSet::from_iter(machine.links()));
+                tasks.retain(|link, _| links.contains(link));
+                for link in links {
+                    tasks.entry(link).or_insert_with(|| self.spawn(link, &control));
+                }
             }
             flush = flush.or_else(|| self.read(Machine::flush_due).map(|serial| self.flush(serial).boxed()));
             tokio::select! {

@@ -7,10 +7,7 @@ use iroh::EndpointId;
 use tokio::sync::Notify;
 use tokio_util::sync::DropGuard;
 
-use super::{
-    proto::Handle,
-    service::{Task, Values},
-};
+use super::{proto::Handle, service::Values};
 use crate::{
     base::{task, time::timeout},
     delivery::timers::WATCH_LIFETIME,
@@ -34,7 +31,7 @@ impl Values {
         let read = token.clone().run_until_cancelled_owned(self.clone().read_requests(handle, requests).boxed());
         let values = self.clone();
         task::spawn(read.map(move |_| values.update(|machine| machine.remove_feed(handle))).boxed());
-        let feed = Feed { wakeup: self.wakeup(Task::Feed(handle)), values: self, handle, _reading: token.drop_guard() };
+        let feed = Feed { wakeup: self.wakeup(handle), values: self, handle, _reading: token.drop_guard() };
         let batches = stream::unfold(feed, |feed| async move { Some((stream::iter(feed.next().await?), feed)) });
         batches.flatten().map(|update| Some(update.to_bytes().into())).boxed()
     }

@@ -53,23 +53,7 @@ pub(crate) struct Values {
 struct State {
     machine: Machine,
     watches: Watches,
-    wakeups: Vec<(Task, Weak<Notify>)>,
-}
-
-/// A task that serves one peer.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Task {
-    Link(Handle),
-    Feed(Handle),
-}
-
-impl Task {
-    fn may_have_work(self, machine: &Machine) -> bool {
-        match self {
-            Self::Link(handle) => machine.may_have_request(handle),
-            Self::Feed(handle) => machine.may_have_updates(handle),
-        }
-    }
+    wakeups: BTreeMap<Handle, Weak<Notify>>,
 }
 
 impl Values {
@@ -81,7 +65,7 @@ impl Values {
             None => Role::Member,
         };
         let machine = Machine::new(config.values().size() as u64, role, follows);
-        let state = State { machine, watches: Watches::default(), wakeups: Vec::new() }.into();
+        let state = State { machine, watches: Watches::default(), wakeups: BTreeMap::new() }.into();
         let values = Self {
             state,
             changed: Notify::new(),
@@ -103,9 +87,7 @@ impl Values {
             let State { machine, watches, wakeups } = &mut *self.lock();
             let (result, is_changed) = machine.apply(input);
             if is_changed {
-                wakeups.retain(|(_, wakeup)| wakeup.strong_count() > 0);
-                let due = wakeups.iter().filter(|(task, _)| task.may_have_work(machine));
-                tasks.extend(due.filter_map(|(_, wakeup)| wakeup.upgrade()));
+                tasks.extend(machine.take_due().iter().filter_map(|handle| wakeups.get(handle)?.upgrade()));
             }
             for effect in machine.take_effects() {
                 match (effect, &self.delivery.log) {
@@ -128,10 +110,12 @@ impl Values {
         result
     }
 
-    /// Notified of the changes that may concern a task. So a write does not wake the tasks of hundreds of leaves.
-    pub(super) fn wakeup(&self, task: Task) -> Arc<Notify> {
+    /// Notified of the changes that may concern a link or a feed. So a write does not wake the tasks of all leaves.
+    pub(super) fn wakeup(&self, handle: Handle) -> Arc<Notify> {
         let wakeup = Arc::default();
-        self.lock().wakeups.push((task, Arc::downgrade(&wakeup)));
+        let wakeups = &mut self.lock().wakeups;
+        wakeups.retain(|_, wakeup| wakeup.strong_count() > 0);
+        wakeups.insert(handle, Arc::downgrade(&wakeup));
         wakeup
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::link::Link;
 use crate::{
-    base::ids::PeerId,
+    base::{active_map::ActiveMap, ids::PeerId},
     wire::v2::values::{KeyHash, Rank, Role, Write},
 };
 
@@ -57,7 +57,7 @@ enum State {
 
 /// All facts about the peers at one moment.
 pub(super) struct Evidence<'a> {
-    pub(super) links: &'a BTreeMap<PeerId, Link>,
+    pub(super) links: &'a ActiveMap<PeerId, Link>,
     pub(super) receipts: &'a BTreeMap<KeyHash, Receipt>,
     /// See [`crate::delivery::LinkView::may_find_keeper`].
     pub(super) may_find_keeper: bool,

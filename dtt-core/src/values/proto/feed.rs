@@ -117,6 +117,11 @@ impl Feed {
             || !self.unacknowledged.is_empty()
     }
 
+    /// Whether the peer wants nothing now, and no change of the table concerns it.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.has_work() && self.awaited.is_empty() && !self.watch.follows && !self.watch.wants_watch
+    }
+
     pub(super) fn next_acks(&mut self, durable: u64) -> Option<Update> {
         let count = self.unacknowledged.partition_point(|(serial, _)| *serial <= durable).min(MAX_NAMED);
         (count > 0).then(|| Update::Acks(self.unacknowledged.drain(..count).map(|(_, write)| write).collect()))

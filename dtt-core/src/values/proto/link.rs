@@ -91,6 +91,12 @@ impl Link {
         matches!(self.state, LinkState::Requested | LinkState::Ended)
     }
 
+    /// Whether the peer has responded, and nothing is to be asked of it or fetched from it.
+    pub(super) fn is_idle(&self) -> bool {
+        let watch = &self.watch;
+        self.status().is_some() && !watch.has_work() && !watch.awaits_response() && watch.needs_room.is_none()
+    }
+
     /// Whether the peer has this role, and room for a write.
     pub(super) fn would_take(&self, role: Role) -> bool {
         self.status().is_some_and(|status| status.role == role && !status.is_full)

@@ -13,10 +13,10 @@ use super::{
     table::{KEY_OVERHEAD, Table, cost},
 };
 use crate::{
-    base::ids::PeerId,
+    base::{active_map::ActiveMap, ids::PeerId},
     delivery::{Demand, LinkView, Stamp},
     store::{RowKey, RowState, ValueRow},
-    wire::v2::values::{KeyHash, Rank, Record, Role, Write},
+    wire::v2::values::{KeyHash, Rank, Record, Role, WatchValues, Write},
 };
 
 /// A version may exceed the receiver's Unix microseconds by this much. The ceiling rises with time, so nobody can freeze a key.
@@ -99,8 +99,14 @@ pub(crate) struct Machine {
     /// The link table as it was last seen, and what it was last asked for.
     view: LinkView,
     demand: Demand,
-    links: BTreeMap<PeerId, Link>,
-    feeds: BTreeMap<PeerId, Feed>,
+    links: ActiveMap<PeerId, Link>,
+    /// What the links' requests were made for. `None` if a link may be missing, or the view has changed.
+    opened_for: Option<WatchValues>,
+    /// Rises whenever links may have been opened or closed.
+    links_revision: u64,
+    feeds: ActiveMap<PeerId, Feed>,
+    /// The feeds whose tasks have yet to be told of their end.
+    ended_feeds: Vec<Handle>,
     calls: BTreeMap<u64, Call>,
 
     /// The stamp of the newest catch-up. A round that begins now answers it and the earlier ones.
@@ -139,8 +145,11 @@ impl Machine {
             frozen: Vec::new(),
             view: LinkView::default(),
             demand: Demand::default(),
-            links: BTreeMap::new(),
-            feeds: BTreeMap::new(),
+            links: ActiveMap::default(),
+            opened_for: None,
+            links_revision: 0,
+            feeds: ActiveMap::default(),
+            ended_feeds: Vec::new(),
             calls: BTreeMap::new(),
             stamp: 1,
             lookups: BTreeMap::new(),
@@ -164,8 +173,22 @@ impl Machine {
             self.maintain_links();
             self.answer_calls();
             self.report_demand();
+            self.links.set_aside(|_, link| link.is_idle());
+            self.feeds.set_aside(|_, feed| feed.is_idle());
         }
         (result, std::mem::take(&mut self.is_changed))
+    }
+
+    /// The links that may have a request, and the feeds that have updates or have ended.
+    pub(crate) fn take_due(&mut self) -> Vec<Handle> {
+        let mut due = std::mem::take(&mut self.ended_feeds);
+        for (peer, link) in self.links.active().filter(|(_, link)| link.watch.has_work()) {
+            due.push(Handle { peer: *peer, number: link.number });
+        }
+        for (peer, feed) in self.feeds.active().filter(|(_, feed)| feed.has_work()) {
+            due.push(Handle { peer: *peer, number: feed.number });
+        }
+        due
     }
 
     pub(crate) fn take_effects(&mut self) -> Vec<Effect> {
@@ -311,7 +334,7 @@ impl Machine {
             self.voided.remove(&key);
             self.effects.push(Effect::Remove(RowKey { key, is_voided: true }));
         }
-        for (peer, feed) in &mut self.feeds {
+        for (peer, feed) in self.feeds.active_mut() {
             feed.note_winner(write, self.serial, form.filter(|_| Some(*peer) != source));
         }
     }

@@ -11,10 +11,12 @@ impl Machine {
     /// Replaces the peer's earlier watch.
     pub(crate) fn add_feed(&mut self, peer: PeerId, watch: WatchValues) -> Handle {
         let number = self.next_number();
+        self.end_feed(peer);
         self.feeds.insert(peer, Feed::new(number, watch));
         // The peer has restarted with a release that knows values.
         if self.links.get(&peer).is_some_and(|link| link.state == LinkState::Unsupported) {
             self.links.remove(&peer);
+            self.opened_for = None;
         }
         self.is_changed = true;
         Handle { peer, number }
@@ -26,7 +28,7 @@ impl Machine {
 
     pub(crate) fn remove_feed(&mut self, feed: Handle) {
         if self.has_feed(feed) {
-            self.feeds.remove(&feed.peer);
+            self.end_feed(feed.peer);
             self.is_changed = true;
         }
     }
@@ -35,14 +37,15 @@ impl Machine {
     pub(crate) fn request(&mut self, handle: Handle, request: Request) {
         let Some(feed) = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number) else { return };
         if !feed.request(request, &self.table, self.serial) {
-            self.feeds.remove(&handle.peer);
+            self.end_feed(handle.peer);
         }
         self.is_changed = true;
     }
 
-    /// False if the watch goes on, and [`Machine::next_updates`] has nothing for it.
-    pub(crate) fn may_have_updates(&self, handle: Handle) -> bool {
-        self.feeds.get(&handle.peer).is_none_or(|feed| feed.number != handle.number || feed.has_work())
+    fn end_feed(&mut self, peer: PeerId) {
+        if let Some(feed) = self.feeds.remove(&peer) {
+            self.ended_feeds.push(Handle { peer, number: feed.number });
+        }
     }
 
     /// The next frames of a watch. Empty if all was sent, and `None` if the watch has ended.
@@ -71,7 +74,7 @@ impl Machine {
 
     /// If an acknowledgment waits for the disk: the number to pass to [`Machine::flushed`] after the next flush.
     pub(crate) fn flush_due(&self) -> Option<u64> {
-        let is_due = self.role == Role::Keeper && self.feeds.values().any(|feed| feed.awaits_disk(self.durable));
+        let is_due = self.role == Role::Keeper && self.feeds.active().any(|(_, feed)| feed.awaits_disk(self.durable));
         is_due.then_some(self.serial)
     }
 

@@ -77,8 +77,8 @@ impl Machine {
     /// Whether a call needs more keepers than the neighbors may be.
     pub(super) fn awaits_keepers(&self) -> bool {
         let may_be_keeper = |link: &&Link| link.is_neighbor && (link.is_pending() || link.would_take(Role::Keeper));
-        let near = self.links.values().filter(may_be_keeper).count();
-        self.calls.values().any(|call| call.answer.is_none() && near < call.keepers_needed())
+        let needed = self.calls.values().filter(|call| call.answer.is_none()).map(Call::keepers_needed).max();
+        needed.is_some_and(|needed| self.links.values().filter(may_be_keeper).count() < needed)
     }
 
     pub(super) fn answer_calls(&mut self) {

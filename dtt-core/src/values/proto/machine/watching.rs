@@ -22,7 +22,8 @@ impl Machine {
         if self.view != *view {
             self.view = view.clone();
             let open: BTreeSet<_> = view.links.iter().map(|link| link.peer).collect();
-            self.links.retain(|peer, _| open.contains(peer));
+            self.links.retain_keys(|peer| open.contains(peer));
+            self.opened_for = None;
             self.is_changed = true;
         }
     }
@@ -49,13 +50,18 @@ impl Machine {
         self.links.iter().map(|(peer, link)| Handle { peer: *peer, number: link.number })
     }
 
+    /// [`Machine::links`] changes only with this number.
+    pub(crate) fn links_revision(&self) -> u64 {
+        self.links_revision
+    }
+
     /// Whether a neighbor of an earlier release may be all that connects this node to the other members.
     fn follows_keepers(&self) -> bool {
-        self.follows && self.links.values().any(|link| link.is_neighbor && link.state == LinkState::Unsupported)
+        self.follows && self.links.active().any(|(_, link)| link.is_neighbor && link.state == LinkState::Unsupported)
     }
 
     pub(super) fn report_demand(&mut self) {
-        let writers = self.feeds.iter().filter(|(_, feed)| feed.watch.wants_watch && self.follows);
+        let writers = self.feeds.active().filter(|(_, feed)| feed.watch.wants_watch && self.follows);
         let demand = Demand {
             awaits_keepers: self.awaits_keepers(),
             follows_keepers: self.follows_keepers(),
@@ -68,34 +74,44 @@ impl Machine {
     }
 
     /// Opens a watch on each link of the link table.
-    pub(super) fn maintain_links(&mut self) {
+    fn open_links(&mut self) {
         self.follows = self.follows || self.must_forward();
         let has_writes_for_keepers = self.awaits_keepers() || self.follows_keepers();
+        let wanted = WatchValues { follows: self.follows, wants_watch: has_writes_for_keepers };
+        if self.opened_for.replace(wanted) == Some(wanted) {
+            return;
+        }
+        self.links_revision += 1;
         for open in self.view.links.clone() {
-            let link = self.links.get_mut(&open.peer).filter(|link| link.generation == open.generation);
+            let link = self.links.get(&open.peer).filter(|link| link.generation == open.generation);
             // The request ends with this node's need, or two keepers would keep each other's links open for good.
-            let has_asked = open.is_needed && link.as_ref().is_some_and(|link| link.request.wants_watch);
+            let has_asked = open.is_needed && link.is_some_and(|link| link.request.wants_watch);
             let wants_watch = open.is_listed && !open.is_neighbor && (has_writes_for_keepers || has_asked);
             let request = WatchValues { follows: self.follows, wants_watch };
-            if let Some(link) = link.filter(|link| link.request == request) {
-                link.is_neighbor = open.is_neighbor;
-            } else {
+            if link.is_none_or(|link| link.request != request) {
                 let link = Link::new(self.next_number(), &open, request);
                 self.links.insert(open.peer, link);
+            } else if link.is_some_and(|link| link.is_neighbor != open.is_neighbor)
+                && let Some(link) = self.links.get_mut(&open.peer)
+            {
+                link.is_neighbor = open.is_neighbor;
             }
         }
+    }
 
+    pub(super) fn maintain_links(&mut self) {
+        self.open_links();
         let room = self.room();
-        for link in self.links.values_mut() {
+        for (_, link) in self.links.active_mut() {
             link.watch.needs_round |= link.watch.needs_room.is_some_and(|bytes| bytes <= room);
         }
         // A reconciliation has to end before it shows that everything fits.
         let is_full = |link: &Link| link.watch.needs_room.is_some() || self.was_full && link.watch.is_in_round();
-        let is_full = self.links.values().any(is_full);
+        let is_full = self.links.active().any(|(_, link)| is_full(link));
         if std::mem::replace(&mut self.was_full, is_full) != is_full {
             self.send_status();
         }
-        if !self.links.values().any(|link| link.watch.fetched > MAX_ANNOUNCED && link.watch.is_in_round()) {
+        if !self.links.active().any(|(_, link)| link.watch.fetched > MAX_ANNOUNCED && link.watch.is_in_round()) {
             self.announce_digest();
         }
     }
@@ -122,11 +138,6 @@ impl Machine {
             self.effects.push(Effect::Report(report));
         }
         self.is_changed = true;
-    }
-
-    /// False if [`Machine::next_request`] has nothing to do.
-    pub(crate) fn may_have_request(&self, handle: Handle) -> bool {
-        self.links.get(&handle.peer).is_some_and(|link| link.watch.has_work())
     }
 
     /// Whether the peer owes a frame.
@@ -195,7 +206,7 @@ impl Machine {
         let mut link = self.links.remove(&handle.peer)?;
         let mut request = link.watch.next_verdicts().or_else(|| self.begin_round(&mut link));
         if request.is_none() {
-            let is_coming = |write: &Write| self.links.values().any(|other| other.watch.is_fetching(write));
+            let is_coming = |write: &Write| self.links.active().any(|(_, other)| other.watch.is_fetching(write));
             let needed_room = link.watch.needs_room;
             request = link.watch.next_want(&self.table, is_coming, |write| self.lacking_room(write));
             request = request.or_else(|| link.watch.next_confirm());
@@ -217,7 +228,7 @@ impl Machine {
             return None;
         }
         // A newcomer gets the table from one peer. Afterward, its digest mostly equals those of the others.
-        if self.links.values().any(|other| other.watch.is_downloading()) {
+        if self.links.active().any(|(_, other)| other.watch.is_downloading()) {
             return None;
         }
         // Without a digest, the peer would send all its records, also those that had no room.
