@@ -11,6 +11,7 @@ pub(crate) struct Server {
     pub(crate) record: Arc<PresenceRecord>,
     /// False if its release does not say whether it has one.
     pub(crate) is_advertised: bool,
+    pub(crate) is_neighbor: bool,
 }
 
 impl Members {
@@ -35,13 +36,19 @@ impl Members {
 
     /// The other present members, sorted by id, without those that are known to have no handler.
     pub(crate) fn servers(&mut self) -> Vec<Server> {
+        // A neighbor is present without a check of reachability.
+        let is_reached = |id| self.reached.members.contains(id) || self.neighbors.contains(id);
         let present = self
             .records
             .iter_mut()
-            .filter(|(id, entry)| **id != self.own.member && !entry.record.left && self.reached.members.contains(*id));
-        let servers = present.filter_map(|(_, entry)| {
+            .filter(|(id, entry)| **id != self.own.member && !entry.record.left && is_reached(*id));
+        let servers = present.filter_map(|(id, entry)| {
             let serves = *entry.serves.get_or_insert_with(|| PresenceRecord::serves(&entry.bytes));
-            (serves != Some(false)).then(|| Server { record: entry.record.clone(), is_advertised: serves.is_some() })
+            (serves != Some(false)).then(|| Server {
+                record: entry.record.clone(),
+                is_advertised: serves.is_some(),
+                is_neighbor: self.neighbors.contains(id),
+            })
         });
         servers.collect()
     }

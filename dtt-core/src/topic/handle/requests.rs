@@ -75,7 +75,9 @@ impl Topic {
         let Features { balancer, presence, .. } = features;
         let send = |member, liveness| self.send_to(features, member, liveness, content.clone());
         let response = async {
-            let outcome = balancer.request(limit, options, presence.ready(), || presence.servers(), send).await;
+            let outcome = balancer
+                .request(limit, options, presence.ready(), presence.changed.subscribe(), || presence.servers(), send)
+                .await;
             outcome.map_err(|failure| match failure {
                 AnyFailure::NoServer => Error::Unsupported(no_server),
                 AnyFailure::Timeout => Error::Timeout { what: "request", after: limit },
