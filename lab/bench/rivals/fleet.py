@@ -1,12 +1,15 @@
-"""Measures a fleet of devices with one keeper, beside mosquitto with TLS and QoS 1. `make bench NAME=fleet` starts it.
+"""Measures a fleet of devices with one keeper, beside brokers with TLS. `make bench NAME=fleet` starts it.
 
-usage: fleet.py [jobs] [sensors] [members]
+usage: fleet.py [jobs] [sensors] [members] [confirmations]
 
+mosquitto runs with QoS 1, and NATS JetStream with a flush for each message. DTT_SENSORS has the numbers of sensors whose
+confirmations are measured (20,200,2000), and DTT_LINKS their links (near,city).
 All devices are nodes of one process. Bytes are those of the keeper's link, in both directions, with IP headers.
 """
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import tempfile
@@ -23,6 +26,8 @@ LEAF = "delivery.publish_only=true"
 PERIOD = 10
 #: Seconds in which the idle traffic is counted.
 IDLE = 20
+#: Readings a second of all sensors together, while the delay of a confirmation is measured.
+RATE = 20
 CERTIFICATE = (
     "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=rivals -keyout key.pem -out cert.pem"
 )
@@ -36,10 +41,19 @@ def serve(world: World, system: str) -> tuple[Host, Host, str]:
     """The keeper or the broker, the process of the devices, and what the devices need to join."""
     folder = Path(world.enter_context(tempfile.TemporaryDirectory()))
     world.wire(3)
+    if world.link is None:
+        # A veth pair has only two ends, so the DHT shares the devices' host.
+        subprocess.run(["ip", "-n", world.spaces[1], "address", "add", f"{NET}3/24", "dev", "net0"], check=True)
     if system == "dtt":
-        start(world, system, 2).ask("serve_dht")
+        start(world, system, -1).ask("serve_dht")
         keeper = start(world, system, 0)
         contact = keeper.ask("keep", log=str(folder / "log"))
+    elif system == "nats":
+        tls = "tls {cert_file: cert.pem, key_file: key.pem}"
+        stream = f'jetstream {{store_dir: "{folder}", sync_interval: always}}'
+        (folder / "conf").write_text(f'{tls}\n{stream}\nlog_file: "{folder}/log"\n')
+        keeper = world.start("ip", "netns", "exec", world.spaces[0], BUILD / "nats-server", "-c", folder / "conf")
+        contact = f"{NET}1"
     else:
         listener = "listener 8883\ncertfile cert.pem\nkeyfile key.pem\nallow_anonymous true\nuser root\nlog_dest none\n"
         (folder / "conf").write_text(f"{listener}persistence true\npersistence_location {folder}/\n")
@@ -100,19 +114,40 @@ def members(world: World, system: str, count: int) -> Figures:
     return {"s until they have settled": seconds, "lost neighbors": lost}
 
 
+def confirmations(world: World, system: str, count: int) -> Figures:
+    keeper, devices, contact = serve(world, system)
+    for started in range(0, count, 100):
+        devices.ask("add", count=min(100, count - started), contact=contact, options=LEAF)
+    time.sleep(PERIOD)
+    before = processor_ms(keeper)
+    time.sleep(PERIOD)
+    figures = {"keeper's idle % of a core": (processor_ms(keeper) - before) / PERIOD / 10}
+    before = processor_ms(keeper)
+    figures["ms until confirmed"] = devices.ask("time_readings", count=RATE * PERIOD, seconds=PERIOD)
+    figures["keeper's ms for a message"] = (processor_ms(keeper) - before) / (RATE * PERIOD)
+    figures["one in a loop, messages/s"] = devices.ask("publish_in_loops", count=1, seconds=PERIOD / 2)
+    figures["all in a loop, messages/s"] = devices.ask("publish_in_loops", count=count, seconds=PERIOD / 2)
+    figures["keeper's MiB"] = keeper.resident_mib()
+    return figures
+
+
 def main() -> None:
     BUILD.mkdir(parents=True, exist_ok=True)
     subprocess.run(["openssl", *CERTIFICATE.split()], cwd=BUILD, check=True, capture_output=True)
-    both = ("dtt", "mosquitto")
-    for measure, systems, counts in (jobs, both, (10, 80)), (sensors, both, (20, 200)), (members, ("dtt",), (100,)):
+    both = ["dtt", "mosquitto"]
+    runs = [(jobs, "city", both, [10, 80]), (sensors, "city", both, [20, 200]), (members, "city", ["dtt"], [100])]
+    fleets = [int(count) for count in os.environ.get("DTT_SENSORS", "20,200,2000").split(",")]
+    for link in os.environ.get("DTT_LINKS", "near,city").split(","):
+        runs.append((confirmations, link, ["dtt", "nats"], fleets))
+    for measure, link, systems, counts in runs:
         if measure.__name__ not in (sys.argv[1:] or [measure.__name__]):
             continue
         for system in systems:
             for count in counts:
-                with World("fleet", "city") as world:
+                with World("fleet", link) as world:
                     figures = measure(world, system, count)
                 for unit, figure in figures.items():
-                    print(f"| {system}, {count} {measure.__name__}, {unit} | {figure:.3g} |", flush=True)
+                    print(f"| {system}, {link}, {measure.__name__} of {count}, {unit} | {figure:.4g} |", flush=True)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import json
 import os
 import resource
 import ssl
+import statistics
 import sys
 import time
 from typing import Any, Protocol
@@ -58,14 +59,35 @@ class Dtt:
             raise TimeoutError
 
 
+def tls_context() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations("cert.pem")
+    context.check_hostname = False
+    return context
+
+
+class JetStream:
+    async def start(self, contact: str, _: str) -> None:
+        self.client = await importlib.import_module("nats").connect(f"tls://{contact}:4222", tls=tls_context())
+        self.stream = self.client.jetstream(timeout=LIMIT)
+        await self.stream.add_stream(name="fleet", subjects=["readings.>"])
+
+    async def publish(self) -> None:
+        await self.write("all")
+
+    async def write(self, key: str) -> None:
+        await self.stream.publish(f"readings.{key}", os.urandom(PAYLOAD))
+
+    async def finish(self) -> None:
+        await self.publish()
+        await self.client.close()
+
+
 class Mqtt:
     async def start(self, contact: str, _: str) -> None:
         mqtt = importlib.import_module("paho.mqtt.client")
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.load_verify_locations("cert.pem")
-        context.check_hostname = False
         self.client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)
-        self.client.tls_set_context(context)
+        self.client.tls_set_context(tls_context())
         await asyncio.to_thread(self.client.connect, contact, 8883)
         self.client.loop_start()
 
@@ -87,7 +109,7 @@ class Mqtt:
 
 
 class Commands:
-    def __init__(self, kind: type[Dtt | Mqtt]) -> None:
+    def __init__(self, kind: type[Device]) -> None:
         self.kind = kind
         self.devices: list[Device] = []
 
@@ -106,6 +128,42 @@ class Commands:
     async def start(self, count: int, contact: str, options: str) -> None:
         self.devices = [self.kind() for _ in range(count)]
         await asyncio.gather(*(device.start(contact, options) for device in self.devices))
+
+    async def add(self, count: int, contact: str, options: str) -> None:
+        """Starts further devices, ten at a time. Each has one message confirmed."""
+        starting = asyncio.Semaphore(10)
+
+        async def start(device: Device) -> None:
+            async with starting:
+                await device.start(contact, options)
+                await device.publish()
+            self.devices.append(device)
+
+        await asyncio.gather(*(start(self.kind()) for _ in range(count)))
+
+    async def time_readings(self, count: int, seconds: float) -> float:
+        """The median of the milliseconds until a message is confirmed. The devices take turns."""
+
+        async def reading(number: int) -> float:
+            await asyncio.sleep(seconds * number / count)
+            began = time.monotonic()
+            await self.devices[number % len(self.devices)].publish()
+            return (time.monotonic() - began) * 1e3
+
+        return statistics.median(await asyncio.gather(*map(reading, range(count))))
+
+    async def publish_in_loops(self, count: int, seconds: float) -> float:
+        """The confirmed messages a second of so many devices, each of which waits for one message at a time."""
+        began = time.monotonic()
+
+        async def loop(device: Device) -> int:
+            confirmed = 0
+            while time.monotonic() < began + seconds:
+                await device.publish()
+                confirmed += 1
+            return confirmed
+
+        return sum(await asyncio.gather(*map(loop, self.devices[:count]))) / (time.monotonic() - began)
 
     async def run_jobs(self, count: int, contact: str, options: str) -> int:
         """Returns how many have succeeded."""
@@ -149,7 +207,8 @@ class Commands:
 async def main() -> None:
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    commands = Commands(Dtt if sys.argv[1] == "dtt" else Mqtt)
+    kinds: dict[str, type[Device]] = {"dtt": Dtt, "mosquitto": Mqtt, "nats": JetStream}
+    commands = Commands(kinds[sys.argv[1]])
     while line := await asyncio.to_thread(sys.stdin.readline):
         command = json.loads(line)
         print(json.dumps(await getattr(commands, command.pop("do"))(**command)), flush=True)
