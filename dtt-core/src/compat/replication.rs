@@ -86,7 +86,12 @@ impl Fallback for Client {
         delivery.update(|replica| {
             replica.hello(
                 *task,
-                Hello { keeper: has_log.then_some([u64::MAX; 3]), forgotten: None, sends_caught_up: false },
+                Hello {
+                    keeper: has_log.then_some([u64::MAX; 3]),
+                    forgotten: None,
+                    sends_caught_up: false,
+                    takes_ack_mode: false,
+                },
                 true,
             )
         });

@@ -32,7 +32,7 @@ use crate::{
     store::Begun,
     wire::v2::{
         Detached, Envelope,
-        replication::{AwaitStored, Frame, GetHave, Have, Update, Want, Watch},
+        replication::{AwaitStored, Frame, GetHave, Have, Update, Want, Watch, WatchRequest},
     },
 };
 
@@ -69,21 +69,25 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Follows the peer's index until the stream ends. Each item of `rounds` asks the peer for another round.
-    pub(super) async fn watch(self, is_neighbor: bool, rounds: mpsc::UnboundedReceiver<()>) {
+    /// Follows the peer's index until the stream ends. Each item of `requests` goes to the peer as a follow-up.
+    pub(super) async fn watch(self, is_neighbor: bool, requests: mpsc::UnboundedReceiver<WatchRequest>) {
         let peers = &self.control.peers;
         let ended = if is_neighbor {
-            self.follow(is_neighbor, rounds).await
+            self.follow(is_neighbor, requests).await
         } else {
             let _in_use = peers.usage().request(self.peer);
             // If the peer has restarted, the connection may be that of its earlier process.
-            peers.closing_if_gone(self.peer, Box::pin(self.follow(is_neighbor, rounds))).await
+            peers.closing_if_gone(self.peer, Box::pin(self.follow(is_neighbor, requests))).await
         };
         tracing::debug!(target: "dtt::topic", ?ended, "a watch has ended");
         self.delivery.update(|replica| replica.watch_ended(self.task));
     }
 
-    async fn follow(&self, is_neighbor: bool, mut rounds: mpsc::UnboundedReceiver<()>) -> Result<(), StreamError> {
+    async fn follow(
+        &self,
+        is_neighbor: bool,
+        mut requests: mpsc::UnboundedReceiver<WatchRequest>,
+    ) -> Result<(), StreamError> {
         let Self { delivery, control, task, .. } = self;
         // The request has a digest of the whole index, which a failed dial would waste.
         control.connect_for::<Watch>(self.peer).await?;
@@ -97,8 +101,8 @@ impl Client {
         loop {
             let frame = tokio::select! {
                 biased;
-                Some(()) = rounds.recv() => {
-                    send(opener.begin_round())?;
+                Some(request) = requests.recv() => {
+                    send(opener.request(request))?;
                     continue;
                 }
                 frame = next(&mut response) => frame,

@@ -30,7 +30,7 @@ use crate::{
     base::{
         ids::PeerId,
         task::{self, JoinHandle},
-        time::{Instant, Timer, timeout},
+        time::{Timer, timeout},
     },
     config::AddressHints,
     dht::Dht,
@@ -40,7 +40,10 @@ use crate::{
     peers::Control,
     stats::Refusal,
     store::Status,
-    wire::v2::{Envelope, replication::AwaitStored},
+    wire::v2::{
+        Envelope,
+        replication::{AwaitStored, WatchRequest},
+    },
 };
 
 /// Fetched messages that wait for the driver.
@@ -57,8 +60,8 @@ pub(crate) struct DeliveryDriver {
     log_status: Option<watch::Receiver<Status>>,
     /// The watches and requests under way, by number. Each ends when its guard is dropped.
     tasks: HashMap<u64, (JoinHandle<()>, DropGuard)>,
-    /// For each watch, the channel that asks it for another round.
-    rounds: HashMap<u64, mpsc::UnboundedSender<()>>,
+    /// For each watch, the channel for its follow-ups.
+    requests: HashMap<u64, mpsc::UnboundedSender<WatchRequest>>,
     search_events: Vec<SearchEvent>,
     fetched: (mpsc::Sender<Fetched>, mpsc::Receiver<Fetched>),
     payloads: FuturesUnordered<BoxFuture<'static, (u64, Option<Bytes>)>>,
@@ -93,7 +96,7 @@ impl DeliveryDriver {
             sender,
             dht,
             tasks: HashMap::new(),
-            rounds: HashMap::new(),
+            requests: HashMap::new(),
             search_events: Vec::new(),
             fetched: mpsc::channel(QUEUE),
             payloads: FuturesUnordered::new(),
@@ -198,11 +201,14 @@ impl DeliveryDriver {
         let (delivery, deadline) = (self.delivery.clone(), self.delivery.replica().deadline());
         let (is_paused, now) = (delivery.membership.is_paused(), delivery.clock.now().mono);
         let is_asleep = is_paused && !delivery.membership.has_neighbors() || deadline == Duration::MAX;
+        // The runtime's timers take up to a millisecond even if their time has come.
+        let is_due = deadline <= now;
         let deadline = delivery.clock.instant(deadline.min(now + timers::MAX_IDLE));
         // A timer that fires a little early is cheaper than one that is set again for every message.
-        if !is_asleep && (self.timer.is_elapsed() && deadline > Instant::now() || deadline < self.timer.deadline()) {
+        if !is_asleep && !is_due && (self.timer.is_elapsed() || deadline < self.timer.deadline()) {
             self.timer.reset(deadline);
         }
+        let timer = OptionFuture::from((!is_due).then_some(&mut self.timer));
         let has_capacity = delivery.log.as_ref().is_none_or(|log| log.has_capacity());
         tokio::select! {
             Some(fetched) = self.fetched.1.recv(), if has_capacity => return self.take_fetched(fetched),
@@ -216,7 +222,7 @@ impl DeliveryDriver {
             () = delivery.payloads.wait_for_push_capacity(|| delivery.awaited_neighbors()), if self.is_full => {
                 self.is_full = false;
             }
-            () = &mut self.timer, if !is_asleep => {
+            _ = timer, if !is_asleep => {
                 self.apply(Replica::run);
                 delivery.publish_links();
             }
@@ -231,13 +237,15 @@ impl DeliveryDriver {
             match action {
                 Action::Watch { task, is_neighbor } => {
                     locate(&self.delivery, &self.gossip, &task.peer);
-                    let (sender, rounds) = mpsc::unbounded_channel();
-                    self.rounds.retain(|_, sender| !sender.is_closed());
-                    self.rounds.insert(task.number, sender);
-                    self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor, rounds).boxed())
+                    let (sender, requests) = mpsc::unbounded_channel();
+                    self.requests.retain(|_, sender| !sender.is_closed());
+                    self.requests.insert(task.number, sender);
+                    self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor, requests).boxed())
                 }
                 // A watch that has ended tells the replica itself.
-                Action::Round(task) => _ = self.rounds.get(&task.number).map(|sender| sender.send(())),
+                Action::Request(task, request) => {
+                    _ = self.requests.get(&task.number).map(|sender| sender.send(request))
+                }
                 Action::Search(event) => self.search_events.push(event),
                 Action::Want { task, sessions, timeout, is_legacy } => {
                     self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout, is_legacy).boxed())

@@ -135,6 +135,7 @@ impl Faulty {
                 digest: Some(0),
                 own_end: Some((absurd(), absurd())),
                 only_authors: None,
+                ack_mode: Default::default(),
             }
             .to_bytes(),
             [WANT, body @ ..] if self.tells(REQUEST, 0.5) => {

@@ -6,7 +6,9 @@ use std::fmt::Debug;
 
 use dtt_core::{
     TopicId,
-    wire::v2::replication::{AwaitStored, Envelopes, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
+    wire::v2::replication::{
+        AwaitStored, Envelopes, Frame, GetHave, GetVoided, Have, Update, Want, Watch, WatchRequest,
+    },
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -21,6 +23,7 @@ fn decode<T: Frame + PartialEq + Debug>(bytes: &[u8]) -> Option<T> {
 
 fuzz_target!(|bytes: &[u8]| {
     decode::<Watch>(bytes);
+    decode::<WatchRequest>(bytes);
     decode::<Want>(bytes);
     decode::<GetHave>(bytes);
     decode::<AwaitStored>(bytes);

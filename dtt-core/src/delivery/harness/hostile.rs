@@ -10,7 +10,7 @@ use crate::{
     wire::v2::{
         Head,
         replication::{
-            Advertisement, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus, Update, Want, Watch,
+            AckMode, Advertisement, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus, Update, Want, Watch,
         },
     },
 };
@@ -56,6 +56,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             keeper: input.one_in(2).then(|| [number(input); 3]),
             forgotten: input.one_in(2).then(|| (session(swarm, input), number(input), age(input))),
             sends_caught_up: input.one_in(2),
+            takes_ack_mode: true,
         }),
         3 => Update::Digests(vec![Digest { first: (0, [0; 4]), last: (time(swarm, input), [0xFF; 4]), digest: 0 }]),
         4 => {
@@ -83,6 +84,7 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
                 digest: input.one_in(2).then_some(1),
                 own_end: input.one_in(2).then(|| (time(swarm, input), number(input))),
                 only_authors: None,
+                ack_mode: AckMode::Prompt,
             };
             Request::Watch(watch.to_bytes())
         }

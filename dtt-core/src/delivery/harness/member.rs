@@ -303,7 +303,7 @@ impl Member {
                     // As a keeper of an earlier release would, so the replica turns to a watch.
                     Action::AwaitStored { task, .. } => self.apply(|replica| replica.query_ended(task, None)),
                     Action::Cancel(number) => self.cancel_task(number),
-                    Action::Round(task) => self.begin_round(task),
+                    Action::Request(task, request) => self.follow_up(task, request),
                     Action::Answer(CallId(call), answer) => {
                         if let Some(outbox) = self.outboxes.remove(&call) {
                             self.replica.note_answered(&outbox);

@@ -168,5 +168,5 @@ fn is_decided(index: &Index, links: &Links, id: &SessionId, end: u64) -> bool {
         return false;
     }
     let wanted = index.wanted(id).within(&Ranges::of(0, end));
-    !links.all().any(|link| link.is_credible() && !link.offered(id, &wanted).is_empty())
+    !links.active().any(|link| link.is_credible() && !link.offered(id, &wanted).is_empty())
 }

@@ -103,6 +103,8 @@ pub(super) struct Index {
     /// The sessions whose Haves are out of date, and how soon the watchers get the new ones.
     pub(super) changed: BTreeSet<SessionId>,
     pub(super) urgency: Urgency,
+    /// Those of the changed sessions whose acknowledgments may have changed.
+    pub(super) acknowledged: BTreeSet<SessionId>,
     pub(super) outputs: VecDeque<Output>,
     pub(super) forgotten: Option<Forgotten>,
     pub(super) missed: u64,
@@ -151,6 +153,7 @@ impl Index {
             dirty: ByStart::default(),
             changed: BTreeSet::new(),
             urgency: Urgency::Batched,
+            acknowledged: BTreeSet::new(),
             outputs: VecDeque::new(),
             forgotten: None,
             missed: 0,

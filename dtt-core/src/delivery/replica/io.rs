@@ -16,7 +16,7 @@ use crate::{
     },
     events::{Gap, Message},
     gossip::Flow,
-    wire::v2::Detached,
+    wire::v2::{Detached, replication::WatchRequest},
 };
 
 /// A message whose signature and author were checked.
@@ -73,7 +73,7 @@ pub(crate) enum OnPartial {
 /// The link table as the values see it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LinkView {
-    /// The links that are not in backoff.
+    /// The links that are not in backoff, sorted by peer.
     pub(crate) links: Vec<OpenLink>,
     /// Whether a keeper may turn up that is none of these: the search runs, a peer is being dialed, or a listed keeper was not tried.
     pub(crate) may_find_keeper: bool,
@@ -87,9 +87,9 @@ pub(crate) struct OpenLink {
     pub(crate) is_neighbor: bool,
     /// Whether the peer has taken this node as its leaf.
     pub(crate) is_host: bool,
-    /// Whether the peer is in the directory of keepers.
+    /// Whether the peer is no neighbor, and is in the directory of keepers.
     pub(crate) is_listed: bool,
-    /// Whether something on this node has lately waited for the peer.
+    /// Whether the peer is no neighbor, and something on this node has lately waited for it.
     pub(crate) is_needed: bool,
 }
 
@@ -135,8 +135,8 @@ pub(crate) enum Action {
         task: TaskId,
         is_neighbor: bool,
     },
-    /// Asks for another round on an open watch.
-    Round(TaskId),
+    /// Sends a follow-up on a watch that has reconciled.
+    Request(TaskId, WatchRequest),
     /// A request to this node's own id reads its log.
     Want {
         task: TaskId,

@@ -11,6 +11,7 @@ use std::{
 use super::{io::Stamp, order::ByStart};
 use crate::{
     base::{
+        active_map::ActiveMap,
         ids::{PeerId, SessionId},
         probe,
         ranges::Ranges,
@@ -18,7 +19,7 @@ use crate::{
     },
     delivery::timers::{self, ms},
     gossip::NeighborKind,
-    wire::v2::replication::{Capacity, Have, MAX_PARTS, SearchStatus},
+    wire::v2::replication::{AckMode, Capacity, Have, MAX_PARTS, SearchStatus},
 };
 
 /// After so many fruitless requests in a row, a peer's offers no longer keep a gap open.
@@ -114,6 +115,8 @@ pub(super) struct Link {
 
     /// What the peer has said of this node's sessions on the present watch.
     pub(super) acks: BTreeMap<SessionId, Ack>,
+    /// The mode that the peer was last sent. `None` if its release knows none.
+    pub(super) ack_mode: Option<AckMode>,
     pub(super) upload: Upload,
 
     pub(super) offers: BTreeMap<SessionId, Offer>,
@@ -252,6 +255,19 @@ impl Link {
         self.is_connecting() && (self.is_keeper() || self.met_at == 0)
     }
 
+    /// Whether the peer is a leaf of this node that takes no messages, has reconciled, and has not failed since.
+    pub(super) fn is_healthy_leaf(&self) -> bool {
+        let is_leaf = self.is_neighbor && self.kind == NeighborKind::Leaf && !self.is_keeper() && !self.is_legacy;
+        is_leaf && self.is_reconciled() && self.failing.is_none() && self.strikes == 0 && self.timeouts == 0
+    }
+
+    /// Whether the peer is a healthy leaf that offers nothing, and is being asked nothing.
+    fn is_idle(&self) -> bool {
+        let has_offers = !self.offers.is_empty() || !self.claims.is_empty() || !self.backlog.is_empty();
+        let has_requests = self.want.is_some() || !self.queue.is_empty() || self.retry_at.is_some();
+        self.is_healthy_leaf() && self.has_searched && self.round.is_none() && !has_offers && !has_requests
+    }
+
     pub(super) fn is_source(&self) -> bool {
         self.is_keeper() || self.source_since.is_some()
     }
@@ -315,7 +331,9 @@ impl Link {
 #[derive(Debug)]
 pub(super) struct Links {
     own: PeerId,
-    pub(super) by_peer: BTreeMap<PeerId, Link>,
+    pub(super) by_peer: ActiveMap<PeerId, Link>,
+    /// The links that were closed or set aside since the values last got their view.
+    pub(super) deactivated: BTreeSet<PeerId>,
     /// The option `delivery.keepers`. It is empty if it names this node.
     pub(super) required: Vec<PeerId>,
     clock: Stamp,
@@ -331,10 +349,14 @@ impl Links {
     pub(super) const START: Stamp = 1;
 
     pub(super) fn new(own: PeerId, has_log: bool, required: Vec<PeerId>) -> Self {
-        let local = has_log.then(|| (own, Link { state: LinkState::Reconciled, ..Link::default() }));
+        let mut by_peer = ActiveMap::default();
+        if has_log {
+            by_peer.insert(own, Link { state: LinkState::Reconciled, ..Link::default() });
+        }
         Self {
             own,
-            by_peer: local.into_iter().collect(),
+            by_peer,
+            deactivated: BTreeSet::new(),
             required: if required.contains(&own) { Vec::new() } else { required },
             clock: Self::START,
             facts: Default::default(),
@@ -418,7 +440,7 @@ impl Links {
 
     /// The link to a peer, which is made if there is none.
     pub(super) fn open(&mut self, peer: PeerId) -> &mut Link {
-        self.by_peer.entry(peer).or_insert_with(|| {
+        self.by_peer.get_or_insert_with(peer, || {
             self.clock += 1;
             Link { generation: self.clock, ..Link::default() }
         })
@@ -429,8 +451,42 @@ impl Links {
         self.open(peer).needed_at = Some(now);
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Link> {
-        self.by_peer.values()
+    pub(super) fn remove(&mut self, peer: &PeerId) {
+        self.by_peer.remove(peer);
+        self.deactivated.insert(*peer);
+    }
+
+    pub(super) fn set_idle_aside(&mut self) {
+        self.by_peer.set_aside(|peer, link| {
+            let is_idle = link.is_idle();
+            if is_idle {
+                self.deactivated.insert(*peer);
+            }
+            is_idle
+        });
+    }
+
+    /// All links, the local one included, apart from some that are [idle](Link::is_idle).
+    pub(super) fn active(&self) -> impl Iterator<Item = &Link> {
+        self.by_peer.active().map(|(_, link)| link)
+    }
+
+    pub(super) fn active_mut(&mut self) -> impl Iterator<Item = &mut Link> {
+        self.by_peer.active_mut().map(|(_, link)| link)
+    }
+
+    pub(super) fn active_remote(&self) -> impl Iterator<Item = (&PeerId, &Link)> {
+        self.by_peer.active().filter(|(peer, _)| **peer != self.own)
+    }
+
+    /// [`Links::peers`] for a condition that no idle link meets.
+    pub(super) fn active_peers(&self, condition: impl Fn(&Link) -> bool) -> Vec<PeerId> {
+        self.active_remote().filter(|(_, link)| condition(link)).map(|(peer, _)| *peer).collect()
+    }
+
+    /// [`Links::any_remote`] for a condition that no idle link meets.
+    pub(super) fn any_active(&self, condition: impl Fn(&Link) -> bool) -> bool {
+        self.active_remote().any(|(_, link)| condition(link))
     }
 
     /// The links to other members.

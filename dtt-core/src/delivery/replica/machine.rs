@@ -2,6 +2,7 @@
 //!
 //! The modules below have the other inputs: messages, both sides of a watch, and the calls that wait.
 
+mod ack_mode;
 mod answering;
 mod confirming;
 mod keepers;
@@ -51,7 +52,7 @@ use crate::{
         TopicId,
         v2::{
             Detached,
-            replication::{Capacity, MAX_AUTHOR_ADDRESS},
+            replication::{AckMode, Capacity, MAX_AUTHOR_ADDRESS},
         },
     },
 };
@@ -70,6 +71,9 @@ pub(crate) struct Replica {
     /// The calls that wait for their answers.
     confirms: BTreeMap<CallId, ConfirmCall>,
     syncs: BTreeMap<CallId, SyncCall>,
+    ack_mode: AckMode,
+    /// Whether the program has published since it last waited for an acknowledgment.
+    has_unawaited_message: bool,
     /// The keepers that are being asked about one message, each with the call that has asked.
     queries: BTreeMap<PeerId, CallId>,
     value_calls: BTreeMap<CallId, CatchUp>,
@@ -168,6 +172,9 @@ impl Replica {
             demand: Demand::default(),
             confirms: BTreeMap::new(),
             syncs: BTreeMap::new(),
+            // A job waits for its first message, and must not spend a round trip on saying so.
+            ack_mode: AckMode::Prompt,
+            has_unawaited_message: false,
             queries: BTreeMap::new(),
             value_calls: BTreeMap::new(),
             history: index.wants_history().then(|| CatchUp::new(Links::START, Scope::History)),
@@ -252,6 +259,7 @@ impl Replica {
 
     pub(crate) fn publish(&mut self, id: SessionId, number: u64, message: Stored) {
         self.index.publish(self.now, id, number, message);
+        self.note_publication();
         if number == 0 {
             self.share_address();
         }
@@ -329,7 +337,7 @@ impl Replica {
         self.index.window.connected = self.index.window.connected.min(now);
         self.awake_since = self.awake_since.min(now);
         // The new neighbor may be the way to members that were cut off, so their backoff begins anew.
-        for link in self.links.by_peer.values_mut().filter(|link| link.watch.is_none()) {
+        for link in self.links.active_mut().filter(|link| link.watch.is_none()) {
             link.failing = link.failing.map(|(_, last)| (last, last));
         }
         if self.links.get(&peer).is_some_and(|link| !link.is_neighbor) {
@@ -388,7 +396,7 @@ impl Replica {
             return;
         }
         self.end_search(None);
-        for peer in self.links.by_peer.keys().copied().collect::<Vec<_>>() {
+        for peer in Vec::from_iter(self.links.by_peer.active().map(|(peer, _)| *peer)) {
             self.cancel_want(&peer);
         }
         for peer in self.links.peers(|link| !link.is_neighbor) {
@@ -443,6 +451,7 @@ impl Replica {
         }
         self.answer_confirms();
         self.answer_value_calls();
+        self.send_ack_mode();
         self.begin_rounds();
         self.tell_caught_up();
         // The next run sees whether the disk has recovered, or whether a silent peer is still waited for.
@@ -451,6 +460,7 @@ impl Replica {
             self.run_by(now + ms(timers::FAR_WAIT));
         }
         self.maintain_links();
+        self.links.set_idle_aside();
     }
 
     fn schedule(&mut self) {
@@ -467,9 +477,9 @@ impl Replica {
         for (peer, sessions) in run.run() {
             self.begin_want(peer, sessions);
         }
-        let retries = self.links.all().filter_map(|link| link.retry_at);
+        let retries = self.links.active().filter_map(|link| link.retry_at);
         let has_queue = |link: &&Link| link.want.is_none() && !link.queue.is_empty();
-        let backoffs = self.links.all().filter(has_queue).map(|link| link.want_at);
+        let backoffs = self.links.active().filter(has_queue).map(|link| link.want_at);
         if let Some(at) = retries.chain(backoffs).chain(self.scheduler.deadline()).min() {
             self.run_by(at);
         }
@@ -505,7 +515,7 @@ impl Replica {
 
     fn evict(&mut self) {
         for id in self.index.evict(self.now) {
-            for link in self.links.by_peer.values_mut() {
+            for link in self.links.active_mut() {
                 link.offers.remove(&id);
             }
         }

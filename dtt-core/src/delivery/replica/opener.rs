@@ -4,10 +4,7 @@ use super::{
     io::{Summary, TaskId},
     machine::Replica,
 };
-use crate::wire::v2::replication::{Update, Watch};
-
-/// The follow-up that begins another round.
-const NEXT_ROUND: [u8; 1] = [0];
+use crate::wire::v2::replication::{Frame, Update, Watch, WatchRequest};
 
 /// A frame has come out of its turn.
 #[derive(Debug)]
@@ -48,10 +45,12 @@ impl Opener {
         !matches!(self.stage, Stage::Following)
     }
 
-    /// Returns the follow-up that asks for another round.
-    pub(crate) fn begin_round(&mut self) -> Vec<u8> {
-        self.stage = Stage::InRound;
-        NEXT_ROUND.to_vec()
+    /// Returns the follow-up to send.
+    pub(crate) fn request(&mut self, request: WatchRequest) -> Vec<u8> {
+        if request == WatchRequest::Round {
+            self.stage = Stage::InRound;
+        }
+        request.to_bytes()
     }
 
     /// Gives the replica a frame. Returns the follow-up that the frame calls for, if any.

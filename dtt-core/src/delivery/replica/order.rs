@@ -59,6 +59,15 @@ impl ByStart {
         self.0.pop_first().map(|(_, id)| id)
     }
 
+    /// Moves the sessions that meet a condition into a set of their own.
+    pub(super) fn extract(&mut self, condition: impl Fn(&SessionId) -> bool) -> Self {
+        Self(self.0.extract_if(.., |(_, id)| condition(id)).collect())
+    }
+
+    pub(super) fn append(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

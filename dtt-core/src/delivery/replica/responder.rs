@@ -13,7 +13,7 @@ use super::{
 use crate::{
     base::{ids::PeerId, sync::Unpoisoned},
     delivery::timers,
-    wire::v2::replication::{Hello, Update, Watch},
+    wire::v2::replication::{Frame, Hello, Update, Watch, WatchRequest},
 };
 
 /// What the driver of a [`Responder`] does next.
@@ -89,7 +89,7 @@ impl Responder {
         pending.is_some()
     }
 
-    /// During the first round, a follow-up has the opener's verdicts. Afterward, it asks for another round.
+    /// During the first round, a follow-up has the opener's verdicts. Afterward, it is a [`WatchRequest`].
     pub(crate) fn take_follow_up(&mut self, replica: &mut Replica, frame: &[u8]) {
         self.stage = match std::mem::replace(&mut self.stage, Stage::Idle) {
             Stage::AwaitingVerdicts { mut reconciler, .. } => {
@@ -97,8 +97,12 @@ impl Responder {
                 Stage::Comparing(reconciler)
             }
             stage => {
-                self.is_round_due = true;
-                replica.watcher_calls(self.task.peer);
+                if let Some(WatchRequest::SetAckMode(mode)) = WatchRequest::from_bytes(frame) {
+                    replica.set_ack_mode(self.task, mode);
+                } else {
+                    self.is_round_due = true;
+                    replica.watcher_calls(self.task.peer);
+                }
                 stage
             }
         };
@@ -184,6 +188,10 @@ impl Responder {
         if self.send_at.is_some_and(|at| at <= now) {
             self.stage = Stage::SendingBatch;
             return None;
+        }
+        if let Some((update, has_more)) = replica.next_acks(self.task) {
+            self.send_at = self.send_at.filter(|_| has_more);
+            return Some(Step::Send(update));
         }
         Some(Step::Wait(self.send_at.map_or(self.ends_at, |at| at.min(self.ends_at))))
     }

@@ -112,7 +112,7 @@ impl Startup {
                 return Ranges::default();
             }
             let mut held = index.store.durable(id).with(&session.arrived(|_| true));
-            for offer in links.all().filter(|link| link.is_reconciled()).filter_map(|link| link.offers.get(id)) {
+            for offer in links.active().filter(|link| link.is_reconciled()).filter_map(|link| link.offers.get(id)) {
                 held = held.with(&offer.held);
             }
             held.within(&Ranges::of(0, session.replay_end(&index.window).min(session.positions.included_from())))

@@ -64,6 +64,34 @@ pub struct Watch {
     /// Set by a leaf that takes no messages. It wants only the sessions from `own_from` on, of its own key and of these earlier ones.
     #[serde(deserialize_with = "trailing::or_default")]
     pub only_authors: Option<Vec<PeerId>>,
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub ack_mode: AckMode,
+}
+
+/// When a responder acknowledges the opener's own messages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AckMode {
+    /// With its next batch of Haves.
+    #[default]
+    Batched,
+    /// At once if it is a keeper.
+    PromptIfKeeper,
+    Prompt,
+}
+
+impl AckMode {
+    pub fn is_prompt_for(self, is_keeper: bool) -> bool {
+        self == Self::Prompt || self == Self::PromptIfKeeper && is_keeper
+    }
+}
+
+/// What the opener of a watch sends after the reconciliation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WatchRequest {
+    /// Begins another round.
+    Round,
+    /// Only for a responder with [`Hello::takes_ack_mode`]. Release 7 would begin a round.
+    SetAckMode(AckMode),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +118,9 @@ pub struct Hello {
     /// Whether [`Update::CaughtUp`] will come.
     #[serde(deserialize_with = "trailing::or_default")]
     pub sends_caught_up: bool,
+    /// Whether the responder follows an [`AckMode`].
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub takes_ack_mode: bool,
 }
 
 /// How far a member is with its search for other members.
@@ -223,6 +254,8 @@ pub fn hash64(bytes: &[u8]) -> u64 {
 fn is_ordered(ranges: &Ranges) -> bool {
     ranges.clone().checked().is_some()
 }
+
+impl Frame for WatchRequest {}
 
 impl Frame for GetHave {}
 

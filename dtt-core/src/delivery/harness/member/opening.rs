@@ -19,7 +19,7 @@ use crate::{
         replica::{Arrival, Opener, TaskId, WantEnd},
         timers,
     },
-    wire::v2::replication::{Frame, Update, Want},
+    wire::v2::replication::{Frame, Update, Want, WatchRequest},
 };
 
 #[derive(Debug)]
@@ -62,10 +62,12 @@ impl Member {
         self.add_task(id, Kind::Watch(opener), timers::RECONCILE_TIMEOUT);
     }
 
-    pub(super) fn begin_round(&mut self, id: TaskId) {
+    pub(super) fn follow_up(&mut self, id: TaskId, request: WatchRequest) {
         let Some(Task { kind: Kind::Watch(opener), timeout_at, .. }) = self.tasks.get_mut(&id.number) else { return };
-        *timeout_at = Some(self.now.mono + timers::RECONCILE_TIMEOUT);
-        let follow_up = opener.begin_round();
+        if request == WatchRequest::Round {
+            *timeout_at = Some(self.now.mono + timers::RECONCILE_TIMEOUT);
+        }
+        let follow_up = opener.request(request);
         self.request(id.peer, self.stream_of(id), Request::FollowUp(follow_up));
     }
 

@@ -24,6 +24,7 @@ impl Index {
             self.import(now, offset, id);
         }
         self.changed.clear();
+        self.acknowledged.clear();
         // A log of an earlier release has no recorded start. It was in use at least since its newest message.
         let newest = self.store.read_log(|held| held.sessions.values().filter_map(|it| it.annex.timeline.last()).max());
         let joined = self.window.joined - offset;
@@ -43,6 +44,7 @@ impl Index {
     /// Takes in what the log has of a session. `offset` turns Unix time into this index's.
     pub(in crate::delivery::replica) fn import(&mut self, now: Millis, offset: Millis, id: SessionId) {
         self.changed.insert(id);
+        self.acknowledged.insert(id);
         self.touch(id);
         let stored = self.store.logged(&id, |it| it.stored_end());
         let settled = self.store.logged(&id, |it| it.next());

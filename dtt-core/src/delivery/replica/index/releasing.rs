@@ -127,6 +127,10 @@ impl Index {
                 session.positions.pass(number);
             }
             self.changed.insert(id);
+            // A log acknowledges with its commit.
+            if self.store.log.is_none() {
+                self.acknowledged.insert(id);
+            }
             // A message below the next number fills a gap that was given up. Only the log takes it.
             let is_live = number >= next && number >= session.positions.floor();
             match slot {

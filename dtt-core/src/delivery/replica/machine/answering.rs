@@ -18,12 +18,16 @@ use crate::{
         },
         timers::{self, ms},
     },
+    wire::v2::replication::WatchRequest,
 };
 
 impl Replica {
     /// Answers `call` when this node has caught up anew, and when each of the returned messages is confirmed or stranded.
     pub(crate) fn sync(&mut self, call: CallId) -> Outbox {
         let outbox = ledger::unanswered(&self.index);
+        if !outbox.is_empty() {
+            self.note_wait();
+        }
         let mut unstored = outbox.clone();
         unstored.retain(|(id, numbers)| !self.evidence().unstored(id, numbers).is_empty());
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
@@ -85,7 +89,7 @@ impl Replica {
             self.directory.link_to_all(self.now, &mut self.links);
         }
         if is_asking {
-            let found = self.links.peers(|link| !link.is_neighbor && link.is_source() && link.is_connected());
+            let found = self.links.active_peers(|link| !link.is_neighbor && link.is_source() && link.is_connected());
             for peer in found.into_iter().chain(self.links.required.clone()) {
                 self.links.need(self.now, peer);
             }
@@ -100,7 +104,10 @@ impl Replica {
     pub(super) fn begin_rounds(&mut self) {
         let sources = self.sources();
         let mut due = Vec::new();
-        for (peer, link) in self.links.remote().filter(|(_, link)| link.is_reconciled() && link.round.is_none()) {
+        // An idle link needs a round only for a catch-up that is still asking its members.
+        let is_asking = self.message_catch_ups().any(CatchUp::is_asking);
+        let links = self.links.active_remote().chain(self.links.by_peer.idle().take_while(|_| is_asking));
+        for (peer, link) in links.filter(|(_, link)| link.is_reconciled() && link.round.is_none()) {
             if !link.has_searched || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link)) {
                 due.push(*peer);
             }
@@ -116,7 +123,7 @@ impl Replica {
         let link = self.links.open(peer);
         if let (Some(number), Some(_)) = (link.watch, link.search) {
             link.round = Some(round);
-            self.actions.push_back(Action::Round(TaskId { peer, number }));
+            self.actions.push_back(Action::Request(TaskId { peer, number }, WatchRequest::Round));
             return;
         }
         // An earlier release needs a new watch for each round. That would discard the end of an upload which an earlier call waits for.
@@ -131,7 +138,7 @@ impl Replica {
     pub(super) fn needs_distant_keepers(&self, since: Millis, id: &SessionId, numbers: &Ranges, stores: usize) -> bool {
         let evidence = self.evidence();
         let is_meeting_keeper =
-            self.links.any_remote(|link| link.is_neighbor && link.is_keeper() && link.is_connecting());
+            self.links.any_active(|link| link.is_neighbor && link.is_keeper() && link.is_connecting());
         let has_willing = is_meeting_keeper || evidence.willing_neighbors(id, numbers) >= stores;
         let is_slow = self.now >= since + self.neighbor_patience();
         !has_willing || is_slow || evidence.state(id, numbers) != State::Pending && stores == 1

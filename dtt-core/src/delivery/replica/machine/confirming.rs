@@ -22,6 +22,7 @@ impl Replica {
         let Some(id) = candidates.into_iter().find(|id| number < ledger::published_end(&self.index, id)) else {
             return false;
         };
+        self.note_wait();
         let mut confirm = ConfirmCall { since: self.now, id, number, stores, stored_by: None };
         if self.is_confirmed(call, &mut confirm) {
             self.actions.push_back(Action::Answer(call, true));

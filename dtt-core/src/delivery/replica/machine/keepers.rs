@@ -24,14 +24,14 @@ use crate::{
 impl Replica {
     /// The keepers that are not known to be out of reach.
     pub(crate) fn keepers(&self) -> BTreeSet<PeerId> {
-        let known = self.links.peers(Link::is_keeper).into_iter().chain(self.directory.others());
+        let known = self.links.active_peers(Link::is_keeper).into_iter().chain(self.directory.others());
         known.filter(|peer| self.links.get(peer).is_none_or(|link| link.failing.is_none())).collect()
     }
 
     pub(super) fn advertise(&mut self) {
         let now = self.now;
         // Logs that are connected only through weaker members have to exchange their messages directly.
-        let has_weaker_neighbor = self.index.has_log() && self.links.any_remote(|link| self.is_weaker_neighbor(link));
+        let has_weaker_neighbor = self.index.has_log() && self.links.any_active(|link| self.is_weaker_neighbor(link));
         let had_weaker_neighbor = std::mem::replace(&mut self.has_weaker_neighbor, has_weaker_neighbor);
         if has_weaker_neighbor && !had_weaker_neighbor {
             self.visit_keepers();

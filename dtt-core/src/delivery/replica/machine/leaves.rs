@@ -42,8 +42,8 @@ impl Replica {
     }
 
     pub(crate) fn set_kind(&mut self, neighbor: PeerId, kind: NeighborKind) {
-        if let Some(link) = self.links.get_mut(&neighbor).filter(|link| link.is_neighbor && link.kind != kind) {
-            link.kind = kind;
+        if self.links.get(&neighbor).is_some_and(|link| link.is_neighbor && link.kind != kind) {
+            self.links.open(neighbor).kind = kind;
             self.retain_messages_for(neighbor);
             self.run_by(self.now);
         }

@@ -51,6 +51,10 @@ impl Replica {
         let is_gossip = matches!(arrival, Arrival::Gossip);
         let is_fetched_for_log = !is_gossip && payload.is_none() && self.index.store.takes(&id, number);
         let is_new = self.index.receive(now, published, (id, number), &message.envelope, slot);
+        // A `sync` may have waited only for this message. A fetch has a run at its end anyway.
+        if is_new && !self.syncs.is_empty() && !matches!(arrival, Arrival::Response(_)) {
+            self.run_by(now);
+        }
         let Some(session) = self.index.sessions.get_mut(&id) else { return is_new };
         if is_gossip {
             session.gossiped_at = Some(now);
@@ -120,7 +124,7 @@ impl Replica {
         probe::reached("payload_failed");
         self.index.vacate(&id, number);
         self.index.break_offer(self.now, id);
-        for (peer, link) in &mut self.links.by_peer {
+        for (peer, link) in self.links.by_peer.active_mut() {
             let is_offered = link.is_legacy || link.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
             if is_offered && (*peer == source || !link.is_keeper()) {
                 link.fail(self.now, id, &Ranges::of(number, number + 1));

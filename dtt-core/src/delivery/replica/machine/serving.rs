@@ -16,11 +16,10 @@ use crate::{
             index::{age, sessions_of},
             io::{Reconciler, TaskId, Urgency, Wakeup},
             session::Session,
-            watchers::CaughtUp,
         },
         timers::{self, ms},
     },
-    wire::v2::replication::{Have, Hello, MAX_PARTS, SearchStatus, Update, Watch},
+    wire::v2::replication::{AckMode, Have, Hello, MAX_PARTS, SearchStatus, Update, Watch},
 };
 
 /// Links beside those to the neighbors that other members can make this node open.
@@ -39,13 +38,33 @@ impl Replica {
         self.watcher_calls(peer);
         let task = self.new_task(peer);
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
+        self.set_ack_mode(task, watch.ack_mode);
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());
-        if let Some(((session, end), watcher)) = own_end.zip(self.watchers.get(task)) {
-            watcher.caught_up = CaughtUp::Awaited(session, end);
+        if let Some(end) = own_end {
+            self.watchers.uploads.insert(peer, end);
             self.run_by(self.now);
         }
         let forgotten = self.index.forgotten.map(|it| (it.id, it.end, age(self.now, it.published_at)));
-        (task, Hello { keeper: self.capacity, forgotten, sends_caught_up: own_end.is_some() }, reconciler)
+        (
+            task,
+            Hello { keeper: self.capacity, forgotten, sends_caught_up: own_end.is_some(), takes_ack_mode: true },
+            reconciler,
+        )
+    }
+
+    pub(in crate::delivery::replica) fn set_ack_mode(&mut self, task: TaskId, mode: AckMode) {
+        // A leaf acknowledges nothing.
+        let is_prompt = mode.is_prompt_for(self.is_keeper()) && !self.index.config.publish_only();
+        if let Some(watcher) = self.watchers.get(task) {
+            watcher.set_prompt(is_prompt);
+        }
+    }
+
+    /// A watcher's prompt acknowledgments, and whether anything is left for its next batch.
+    pub(in crate::delivery::replica) fn next_acks(&mut self, task: TaskId) -> Option<(Update, bool)> {
+        let watcher = self.watchers.get(task)?;
+        let update = watcher.next_acks(self.now, &self.index)?;
+        Some((update, watcher.has_more()))
     }
 
     /// A watcher begins a round. If it is no neighbor, it may have messages that this keeper lacks.
@@ -73,7 +92,7 @@ impl Replica {
     /// Opens a link to a watcher, or keeps it open. Returns false if there are too many links.
     fn watch_back(&mut self, peer: PeerId) -> bool {
         let has_room = self.links.get(&peer).is_some()
-            || self.links.remote().filter(|(_, link)| !link.is_neighbor).count() < MAX_LINKS;
+            || self.links.active_remote().filter(|(_, link)| !link.is_neighbor).count() < MAX_LINKS;
         if has_room {
             self.links.need(self.now, peer);
         }
@@ -100,24 +119,17 @@ impl Replica {
 
     pub(crate) fn remove_watcher(&mut self, task: TaskId) {
         if self.watchers.get(task).is_some() {
-            self.watchers.by_peer.remove(&task.peer);
+            self.watchers.remove(&task.peer);
         }
     }
 
     /// Tells each watcher that waits for it when this keeper has taken the watcher's own messages.
     pub(super) fn tell_caught_up(&mut self) {
-        let mut awaited = Vec::new();
-        for (peer, watcher) in &self.watchers.by_peer {
-            if let CaughtUp::Awaited(session, end) = watcher.caught_up {
-                awaited.push((*peer, self.has_taken_from(*peer, session, end)));
-            }
-        }
-        for (peer, has_taken) in awaited {
-            if !has_taken {
+        for (peer, (session, end)) in self.watchers.uploads.clone() {
+            if self.has_taken_from(peer, session, end) {
+                self.watchers.end_upload(&peer);
+            } else {
                 self.watch_back(peer);
-            } else if let Some(watcher) = self.watchers.by_peer.get_mut(&peer) {
-                watcher.caught_up = CaughtUp::Due;
-                watcher.wake(Urgency::Immediate);
             }
         }
     }
@@ -139,7 +151,7 @@ impl Replica {
 
     /// Memory drops messages without a Have. A peer that asks for such a message gets the present Have, or it would ask again and again.
     pub(crate) fn correct_offers(&mut self, peer: &PeerId, wanted: &BTreeMap<SessionId, Ranges>) {
-        let Some(watcher) = self.watchers.by_peer.get_mut(peer) else { return };
+        let Some(watcher) = self.watchers.of_peer(peer) else { return };
         for (id, numbers) in wanted {
             if self.index.sessions.contains_key(id) && !numbers.without(&self.index.store.held(id)).is_empty() {
                 watcher.queue([*id]);
@@ -163,7 +175,7 @@ impl Replica {
             return BTreeSet::new();
         }
         let neighbors = self.links.peers(|link| link.is_neighbor && !link.is_legacy && link.failing.is_none());
-        neighbors.into_iter().chain(self.watchers.by_peer.keys().copied()).collect()
+        neighbors.into_iter().chain(self.watchers.peers()).collect()
     }
 
     /// A session's first message is delivered before the author's Have has come. Without this, a reader that closes at once would have

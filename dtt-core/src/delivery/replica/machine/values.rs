@@ -62,23 +62,44 @@ impl Replica {
         self.run_by(self.now);
     }
 
-    pub(crate) fn link_view(&self) -> LinkView {
-        let is_open =
-            |link: &Link| (link.failing.is_none() || link.carries_only_values) && (link.is_neighbor || !self.is_paused);
-        let mut links = Vec::new();
-        for (peer, link) in self.links.remote().filter(|(_, link)| is_open(link)) {
-            links.push(OpenLink {
-                peer: *peer,
-                generation: link.generation,
-                is_neighbor: link.is_neighbor,
-                is_host: link.kind == NeighborKind::Host,
-                is_listed: self.directory.get(peer).is_some(),
-                is_needed: link.is_needed(self.now),
-            });
-        }
+    /// Brings the one view that the values have up to date. Returns whether it has changed.
+    pub(crate) fn update_link_view(&mut self, view: &mut LinkView) -> bool {
         let may_find_keeper = self.search.is_running()
-            || self.links.any_remote(Link::may_be_keeper)
+            || self.links.any_active(Link::may_be_keeper)
             || self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
-        LinkView { links, may_find_keeper }
+        let mut has_changed = std::mem::replace(&mut view.may_find_keeper, may_find_keeper) != may_find_keeper;
+        let deactivated = std::mem::take(&mut self.links.deactivated);
+        for peer in self.links.active_remote().map(|(peer, _)| peer).chain(&deactivated) {
+            match (view.links.binary_search_by_key(peer, |link| link.peer), self.open_link(peer)) {
+                (Ok(at), Some(link)) if view.links[at] == link => continue,
+                (Err(_), None) => continue,
+                (Ok(at), Some(link)) => view.links[at] = link,
+                (Ok(at), None) => _ = view.links.remove(at),
+                (Err(at), Some(link)) => view.links.insert(at, link),
+            }
+            has_changed = true;
+        }
+        has_changed
+    }
+
+    fn open_link(&self, peer: &PeerId) -> Option<OpenLink> {
+        let link = self.links.get(peer)?;
+        let is_open = (link.failing.is_none() || link.carries_only_values) && (link.is_neighbor || !self.is_paused);
+        is_open.then(|| OpenLink {
+            peer: *peer,
+            generation: link.generation,
+            is_neighbor: link.is_neighbor,
+            is_host: link.kind == NeighborKind::Host,
+            is_listed: !link.is_neighbor && self.directory.get(peer).is_some(),
+            is_needed: !link.is_neighbor && link.is_needed(self.now),
+        })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn link_view(&mut self) -> LinkView {
+        self.links.deactivated.extend(self.links.by_peer.idle().map(|(peer, _)| *peer));
+        let mut view = LinkView::default();
+        self.update_link_view(&mut view);
+        view
     }
 }

@@ -56,10 +56,12 @@ impl Replica {
             digest: summary.digest(),
             own_end: ledger::last_logged(&self.index).map(|(id, end)| (id.session, end)),
             only_authors,
+            ack_mode: self.ack_mode,
         };
         let round = self.links.clock();
         if let Some(link) = self.watched(task) {
             link.own_from = Some(own_from);
+            link.ack_mode = Some(watch.ack_mode);
             link.round = Some(round);
             // The search needs the directory of each member that it reaches.
             watch.is_neighbor |= link.is_found;
@@ -117,6 +119,7 @@ impl Replica {
         }
         link.keeper = hello.keeper;
         link.is_legacy = is_legacy;
+        link.ack_mode = link.ack_mode.filter(|_| hello.takes_ack_mode);
         link.forgotten_at = forgotten.map(|(_, at)| at);
         link.upload = if hello.sends_caught_up && link.is_keeper() { Upload::Awaited } else { Upload::Untracked };
         link.allow_another_try();
@@ -172,6 +175,9 @@ impl Replica {
             let link = self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number));
             self.ledger.note(now, &mut self.index, (task.peer, is_keeper), link, have);
             self.has_conflict |= id == self.index.own && self.ledger.has_conflict(id, task.peer);
+        }
+        if id == self.index.own && is_keeper && !self.ledger.has_conflict(id, task.peer) {
+            self.watchers.skip_stored(&task.peer, have, &self.index);
         }
         if id == self.index.own || !id.signed && !self.accepts_unsigned || !self.takes_messages() {
             return;
@@ -257,7 +263,7 @@ impl Replica {
     pub(super) fn maintain_links(&mut self) {
         let now = self.now;
         let is_steady = |link: &Link| link.is_neighbor && link.watch.is_some() && link.want.is_none();
-        for peer in self.links.peers(|link| !is_steady(link) && (link.is_neighbor || !self.is_paused)) {
+        for peer in self.links.active_peers(|link| !is_steady(link) && (link.is_neighbor || !self.is_paused)) {
             let is_listed = self.directory.get(&peer).is_some();
             let is_demanded = self.demand.writers.contains(&peer) || self.demand.follows_keepers && is_listed;
             let link = self.links.open(peer);
@@ -295,7 +301,7 @@ impl Replica {
     pub(super) fn close_link(&mut self, peer: PeerId) {
         self.drop_offers(peer);
         self.restart(peer);
-        self.links.by_peer.remove(&peer);
+        self.links.remove(&peer);
     }
 
     /// Ends a link's tasks and its backoff. The next run begins another watch.

@@ -1,5 +1,6 @@
 //! Each rule of the replica by itself, with exact values at its limits. `docs/reference/replication.md` has the rules.
 
+mod acks;
 mod backlog;
 mod calls;
 mod catch_up;

@@ -81,7 +81,12 @@ fn history_that_was_offered_and_never_sent_is_reported() {
 
 /// The keeper dies after its first frame.
 fn interrupt(swarm: &mut Swarm, reader: usize, keeper: usize) {
-    let hello = Update::Hello(Hello { keeper: Some([u64::MAX; 3]), forgotten: None, sends_caught_up: false });
+    let hello = Update::Hello(Hello {
+        keeper: Some([u64::MAX; 3]),
+        forgotten: None,
+        sends_caught_up: false,
+        takes_ack_mode: false,
+    });
     let id = swarm.id(keeper);
     swarm.link(reader, keeper);
     swarm.wait(1);

@@ -6,7 +6,9 @@ use super::{Unwatched, key, session, swarms::*};
 use crate::{
     TopicId,
     base::ids::SessionId,
-    wire::v2::replication::{Advertisement, Digest, Frame, Have, Hello, SearchStatus, Update, Watch},
+    wire::v2::replication::{
+        AckMode, Advertisement, Digest, Frame, Have, Hello, SearchStatus, Update, Watch, WatchRequest,
+    },
 };
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -45,13 +47,27 @@ where
 #[test]
 fn each_release_reads_the_frames_of_the_other() {
     let (has_log, horizon_ms, history, own_from, is_neighbor, digest) = (true, 600_000, 5, 77, true, Some(9));
-    let watch =
-        |own_end| Watch { has_log, horizon_ms, history, own_from, is_neighbor, digest, own_end, only_authors: None };
+    let watch = |own_end| Watch {
+        has_log,
+        horizon_ms,
+        history,
+        own_from,
+        is_neighbor,
+        digest,
+        own_end,
+        only_authors: None,
+        ack_mode: Default::default(),
+    };
     let old = OldWatch { has_log, horizon_ms, history, own_from, is_neighbor, digest };
-    assert_compatible(old, watch(None), Watch { only_authors: Some(vec![[4; 32]]), ..watch(Some((77, 3))) });
+    assert_compatible(
+        old,
+        watch(None),
+        Watch { only_authors: Some(vec![[4; 32]]), ack_mode: AckMode::Prompt, ..watch(Some((77, 3))) },
+    );
+    assert_eq!(WatchRequest::Round.to_bytes(), [0]);
 
     let (keeper, forgotten) = (Some([1, 2, 3]), Some((session(1), 4, 5)));
-    let hello = |sends_caught_up| Update::Hello(Hello { keeper, forgotten, sends_caught_up });
+    let hello = |is_new| Update::Hello(Hello { keeper, forgotten, sends_caught_up: is_new, takes_ack_mode: is_new });
     assert_compatible(OldUpdate::Hello { keeper, forgotten }, hello(false), hello(true));
 
     let listed = vec![Advertisement::sign(&TopicId::new("topic"), &key(1), 6, vec![7])];
@@ -77,6 +93,7 @@ fn only_a_watcher_that_asks_for_it_gets_the_frame_that_ends_an_old_watch() {
             digest: None,
             own_end,
             only_authors: None,
+            ack_mode: Default::default(),
         };
         let frames = swarm.with(keeper, |member, now| {
             member.input(now, |replica| {

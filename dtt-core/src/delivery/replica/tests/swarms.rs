@@ -113,6 +113,7 @@ impl Swarm {
             digest: None,
             own_end: None,
             only_authors: None,
+            ack_mode: Default::default(),
         };
         let updates = self.with(at, |member, now| {
             member.input(now, |replica| {

@@ -2,6 +2,7 @@
 
 mod confirm;
 mod history;
+mod latency;
 mod limits;
 mod newcomers;
 mod outbox;

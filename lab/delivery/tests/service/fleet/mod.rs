@@ -3,6 +3,7 @@
 mod confirming;
 mod leaves;
 mod overload;
+mod scaling;
 
 use dtt_core::{Ticket, TopicStats};
 use futures_util::future::join_all;

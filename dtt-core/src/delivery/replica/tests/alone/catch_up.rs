@@ -32,7 +32,7 @@ impl Node {
         self.input(|replica| replica.catch_up_values(CallId(3), on_partial))
     }
 
-    fn link(&self, name: u8) -> Option<OpenLink> {
+    fn link(&mut self, name: u8) -> Option<OpenLink> {
         self.replica.link_view().links.into_iter().find(|link| link.peer == peer(name))
     }
 

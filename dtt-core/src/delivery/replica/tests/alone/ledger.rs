@@ -88,7 +88,7 @@ fn a_message_has_the_first_state_that_applies() {
     author.hear(1000, 2, &Have { declined: span(0, 2), ..claim(author.id, 2, 0) });
     assert_eq!(author.state(1000), State::Delivered);
     author.hear(1000, 2, &ack(author.id, 2));
-    author.links.by_peer.clear();
+    author.links.by_peer = Default::default();
     assert_eq!(author.state(1000), State::Stored);
 }
 

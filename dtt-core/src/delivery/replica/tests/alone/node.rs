@@ -11,10 +11,10 @@ use crate::{
         replica::{Action, Arrival, CallId, Outbox, Replica, SearchEvent, TaskId, Verified, WantEnd},
     },
     gossip::Flow,
-    wire::v2::replication::{Hello, SearchStatus, Update, Watch},
+    wire::v2::replication::{Hello, SearchStatus, Update, Watch, WatchRequest},
 };
 
-pub(super) const PLAIN: Hello = Hello { keeper: None, forgotten: None, sends_caught_up: false };
+pub(super) const PLAIN: Hello = Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false };
 pub(super) const KEEPER: Hello = Hello { keeper: Some([u64::MAX; 3]), ..PLAIN };
 
 /// The search of a member that has long been there.
@@ -141,7 +141,10 @@ impl Node {
                 Some(format!("ask {} about {number}", name_of(&task.peer)))
             }
             Action::Cancel(number) => Some(format!("end {}", self.tasks[&number])),
-            Action::Round(task) => Some(format!("round {}", name_of(&task.peer))),
+            Action::Request(task, WatchRequest::Round) => Some(format!("round {}", name_of(&task.peer))),
+            Action::Request(task, WatchRequest::SetAckMode(mode)) => {
+                Some(format!("acks {} {mode:?}", name_of(&task.peer)))
+            }
             Action::Search(SearchEvent::Began) => Some("search".to_owned()),
             Action::Search(SearchEvent::Ended { distant_witness: None }) => Some("end search".to_owned()),
             Action::Search(SearchEvent::Ended { distant_witness: Some(witness) }) => {
@@ -388,5 +391,6 @@ pub(super) fn watch() -> Watch {
         digest: None,
         own_end: None,
         only_authors: None,
+        ack_mode: Default::default(),
     }
 }

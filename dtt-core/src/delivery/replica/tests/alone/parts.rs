@@ -233,7 +233,7 @@ fn the_link_to_the_own_log_is_no_remote_one() {
     let mut links = Links::new(peer(0), true, Vec::new());
     assert!(links.get(&peer(0)).is_some_and(Link::is_reconciled) && !links.any_remote(|_| true));
     links.need(5, peer(1));
-    assert_eq!((links.peers(|link| link.needed_at == Some(5)), links.all().count()), (vec![peer(1)], 2));
+    assert_eq!((links.peers(|link| link.needed_at == Some(5)), links.active().count()), (vec![peer(1)], 2));
 }
 
 /// Keepers from 1 on, of which the last one has the highest version.

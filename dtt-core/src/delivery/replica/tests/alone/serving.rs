@@ -10,7 +10,7 @@ use crate::{
     store::{LogIndex, Stored},
     wire::v2::{
         Detached,
-        replication::{Update, Watch},
+        replication::{Hello, Update, Watch},
     },
 };
 
@@ -156,7 +156,7 @@ fn a_keeper_says_its_limits_and_watches_up_to_64_peers_back() {
     let job = DeliveryConfig::builder().publish_only(true).build();
     for mut node in [Node::plain(), Node::joined(job, Some(new_log()), KEEPER)] {
         let hello = node.serve(2, &Watch { own_end: Some((0, 1)), ..watch() }).1;
-        assert_eq!((hello, node.trace().as_str()), (PLAIN, ""));
+        assert_eq!((hello, node.trace().as_str()), (Hello { takes_ack_mode: true, ..PLAIN }, ""));
     }
 }
 

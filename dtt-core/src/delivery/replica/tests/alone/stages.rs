@@ -6,7 +6,7 @@ use super::{fixtures::*, node::*};
 use crate::{
     delivery::replica::{Opener, Replica, Responder, Step},
     discovery::findings::Lookup,
-    wire::v2::replication::{SearchStatus, Update, Watch},
+    wire::v2::replication::{SearchStatus, Update, Watch, WatchRequest},
 };
 
 impl Node {
@@ -130,6 +130,6 @@ fn an_opener_refuses_frames_out_of_turn_and_awaits_a_response_during_a_round() {
             assert_eq!((follow_up.is_some(), opener.awaits_response()), (frame == digests, frame != synced));
         }
         assert!(node.input(|replica| opener.take(replica, refused)).is_err());
-        assert!(opener.begin_round() == [0] && opener.awaits_response());
+        assert!(opener.request(WatchRequest::Round) == [0] && opener.awaits_response());
     }
 }
