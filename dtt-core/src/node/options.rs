@@ -49,10 +49,23 @@ pub fn rows() -> &'static [Row] {
 /// The row of a key. The error names the nearest key.
 pub fn row(key: &str) -> Result<&'static Row> {
     rows().iter().find(|row| row.key == key).ok_or_else(|| {
-        let nearest = rows().iter().map(|row| (strsim::damerau_levenshtein(key, row.key), row.key)).min();
-        let hint = nearest.map(|(_, key)| format!("; did you mean {key}?")).unwrap_or_default();
-        Error::argument("options", format!("{} is not an option{hint}", shown(key)))
+        let nearest = nearest_keys(key).join(" or ");
+        Error::argument("options", format!("{} is not an option; did you mean {nearest}?", shown(key)))
     })
+}
+
+/// The keys of this name in any group. If there are none, the key with the most similar spelling.
+fn nearest_keys(key: &str) -> Vec<&'static str> {
+    let key = key.to_ascii_lowercase().replace('-', "_");
+    let namesakes: Vec<_> = rows().iter().filter(|row| row.name() == key).map(|row| row.key).collect();
+    if !namesakes.is_empty() {
+        return namesakes;
+    }
+    let distance = |row: &Row| {
+        let whole = strsim::damerau_levenshtein(&key, row.key);
+        if key.contains('.') { whole } else { whole.min(strsim::damerau_levenshtein(&key, row.name())) }
+    };
+    Vec::from_iter(rows().iter().min_by_key(|row| (distance(row), row.key)).map(|row| row.key))
 }
 
 /// A layer of options. Unset ones are inherited: by a topic from its node, and by a node from the defaults.

@@ -12,7 +12,7 @@ use iroh_base::EndpointId;
 use super::{
     bootstrap_node::bootstrap_node,
     kind::{Choice, Kind, Limits},
-    text::{parse_size, parse_time, show_size, show_time},
+    text::{parse_size, parse_time, show_size, show_time, size_readings, time_readings},
 };
 use crate::base::error::shown;
 
@@ -81,7 +81,11 @@ impl Setting for bool {
     }
 
     fn read(text: &str, _: &Limits) -> Result<Self, String> {
-        text.parse().map_err(|_| bad(text, "true or false is needed"))
+        match text.to_ascii_lowercase().as_str() {
+            "true" | "yes" => Ok(true),
+            "false" | "no" => Ok(false),
+            _ => Err(bad(text, "true or false is needed")),
+        }
     }
 
     fn show(&self, _: &Limits) -> String {
@@ -97,6 +101,11 @@ impl Setting for usize {
     }
 
     fn read(text: &str, limits: &Limits) -> Result<Self, String> {
+        if matches!(limits, Limits::Size(..))
+            && let Some(readings) = size_readings(text)
+        {
+            return Err(bad(text, format_args!("which may mean {readings} ({limits} are possible)")));
+        }
         let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let (number, wanted) = match limits {
             Limits::Size(..) => (parse_size(text), "a number of bytes, KiB, MiB or GiB"),
@@ -129,6 +138,9 @@ impl Setting for Duration {
     }
 
     fn read(text: &str, limits: &Limits) -> Result<Self, String> {
+        if let Some(readings) = time_readings(text) {
+            return Err(bad(text, format_args!("which may mean {readings} ({limits} are possible)")));
+        }
         let wanted = || format!("a time with its unit, as 250ms, 10s or 2min, of {limits} is needed");
         parse_time(text).ok_or_else(|| bad(text, wanted()))
     }

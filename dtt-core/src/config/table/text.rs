@@ -16,8 +16,25 @@ const TIMES: [(&str, u128); 7] = [
 /// Bytes of each unit, the largest first. A number without a unit is bytes.
 const SIZES: [(&str, u128); 5] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("", 1), ("B", 1)];
 
+/// These are read, but never written.
+const DECIMAL_SIZES: [(&str, u128); 3] = [("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000)];
+
+/// Other spellings of units.
+const ALIASES: [(&str, &[&str]); 6] = [
+    ("d", &["day", "days"]),
+    ("h", &["hr", "hrs", "hour", "hours"]),
+    ("min", &["m", "mins", "minute", "minutes"]),
+    ("s", &["sec", "secs", "second", "seconds"]),
+    ("ms", &["millisecond", "milliseconds"]),
+    ("B", &["byte", "bytes"]),
+];
+
 /// A time as text: a number and one of `d`, `h`, `min`, `s`, `ms`, `us` and `ns`, as `250ms` or `1.5s`. Only 0 needs no unit.
+/// `30m` and `30 days` work too.
 pub fn parse_time(text: &str) -> Option<Duration> {
+    if time_readings(text).is_some() {
+        return None;
+    }
     let nanos = if text == "0" { 0 } else { measure(text, &TIMES)? };
     // Times of more than 500 years are all the same: too long.
     Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)))
@@ -31,9 +48,10 @@ pub fn show_time(time: Duration) -> String {
     shown(time.as_nanos(), &TIMES)
 }
 
-/// A size as text: a number of bytes, or of `KiB`, `MiB` or `GiB`, as `4096` or `1MiB`.
+/// A size as text: a number of bytes, or of `KiB`, `MiB`, `GiB`, or the decimal `kB`, `MB` or `GB`, as `4096` or `1MiB`.
 pub fn parse_size(text: &str) -> Option<u64> {
-    measure(text, &SIZES).and_then(|bytes| u64::try_from(bytes).ok())
+    let bytes = measure(text, &SIZES).or_else(|| measure(text, &DECIMAL_SIZES))?;
+    u64::try_from(bytes).ok()
 }
 
 /// A size as the shortest text with one whole number: `4KiB`, `1000`.
@@ -42,11 +60,34 @@ pub fn show_size(bytes: u64) -> String {
     if bytes == 0 { "0".to_owned() } else { shown(bytes.into(), &SIZES[1..]) }
 }
 
+/// Both readings of an ambiguous time. To systemd, `6M` is six months.
+pub(super) fn time_readings(text: &str) -> Option<String> {
+    let (number, unit) = split(text);
+    let is_ambiguous = unit == "M" && measure(text, &TIMES).is_some();
+    is_ambiguous.then(|| format!("minutes or months; write {number}min, or a number of days"))
+}
+
+/// Both readings of an ambiguous size, such as `500M`.
+pub(super) fn size_readings(text: &str) -> Option<String> {
+    let (number, unit) = split(text);
+    let mut pairs = DECIMAL_SIZES.iter().zip(SIZES);
+    let ((decimal, _), (binary, _)) = pairs.find(|((name, _), _)| name[..1].eq_ignore_ascii_case(unit))?;
+    parse_size(&format!("{number}{decimal}"))?;
+    Some(format!("{number}{decimal} (powers of 1000) or {number}{binary} (powers of 1024); write one of them"))
+}
+
+/// The number and the unit.
+fn split(text: &str) -> (&str, &str) {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    (&text[..end], text[end..].trim_start())
+}
+
 /// Parses a decimal number with a unit. Fractions of the smallest unit are rejected, not rounded.
 fn measure(text: &str, units: &[(&str, u128)]) -> Option<u128> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let scale = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim_start()))?.1;
+    let (number, unit) = split(text);
+    let alias = ALIASES.iter().find(|(_, aliases)| aliases.iter().any(|alias| alias.eq_ignore_ascii_case(unit)));
+    let unit = alias.map_or(unit, |(name, _)| name);
+    let scale = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?.1;
     let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
     if whole.is_empty() || part.is_empty() || whole.len() > 20 || part.len() > 9 || part.contains('.') {
         return None;
@@ -83,7 +124,10 @@ mod tests {
             assert_eq!((time.as_nanos(), show_time(time).as_str()), (nanos, same), "{text}");
             assert_eq!(parse_time(same), Some(time));
         }
-        for bad in ["", "10", "s", ".5s", "5.s", "1.5ns", "-1s", "1 0s", "1m", "+1s", "1.2.3s", "1e3s", "٣s"] {
+        for bad in [
+            "", "10", "s", ".5s", "5.s", "1.5ns", "-1s", "1 0s", "1M", "1 month", "1 byte", "+1s", "1.2.3s", "1e3s",
+            "٣s",
+        ] {
             assert_eq!(parse_time(bad), None, "{bad}");
         }
         assert_eq!(parse_time("99999999999999999999d"), Some(Duration::from_nanos(u64::MAX)));
@@ -102,7 +146,7 @@ mod tests {
         ] {
             assert_eq!((parse_size(text), show_size(bytes).as_str()), (Some(bytes), same), "{text}");
         }
-        for bad in ["", "KiB", "1kB", "1 000", "-1", "0.3B", "1GB", "99999999999999999999MiB"] {
+        for bad in ["", "KiB", "1k", "1m", "1 000", "-1", "0.3B", "1G", "99999999999999999999MiB"] {
             assert_eq!(parse_size(bad), None, "{bad}");
         }
     }

@@ -27,16 +27,16 @@ fn other(row: &Row) -> String {
 /// A text that is none of this type, and one that is outside the limits if it has any.
 fn wrong(row: &Row) -> Vec<&'static str> {
     match row.kind {
-        Kind::Flag => vec!["yes", "", "1"],
+        Kind::Flag => vec!["maybe", "", "1"],
         Kind::Count => match row.limits {
             Limits::Count(0, _) => vec!["many", "-1", "4294967296", "1.5", ""],
             _ => vec!["0", "many", "99999999999999999999999"],
         },
         Kind::Size => match row.limits {
-            Limits::Size(1, _) => vec!["0", "4GiB", "1kB", "", "many"],
-            Limits::Size(0, _) => vec!["1GiB", "257MiB", "1kB", "", "many"],
-            Limits::Size(1024, _) => vec!["1023", "1025MiB", "1kB", "", "many"],
-            _ => vec!["511", "1025KiB", "1kB", "", "many"],
+            Limits::Size(1, _) => vec!["0", "4GiB", "1k", "", "many"],
+            Limits::Size(0, _) => vec!["1GiB", "257MiB", "1k", "", "many"],
+            Limits::Size(1024, _) => vec!["1023", "1025MiB", "1k", "", "many"],
+            _ => vec!["511", "1025KiB", "1k", "", "many"],
         },
         Kind::Time => match row.limits {
             Limits::Time(_, most) if most > Duration::from_secs(366 * 24 * 3600) => vec!["0", "36501d", "10", "soon"],
@@ -135,10 +135,40 @@ fn a_program_may_name_eight_keepers() {
 }
 
 #[test]
+fn common_spellings_are_read_and_ambiguous_ones_get_both_readings() {
+    let mut options = Options::new();
+    for (key, typed, read) in [
+        ("log.size", "1GB", "1000000000"),
+        ("log.size", "2.5 mb", "2500000"),
+        ("max_message_size", "1kB", "1000"),
+        ("log.keep", "30m", "30min"),
+        ("log.keep", "30 days", "30d"),
+        ("log.keep", "1 Hour", "1h"),
+        ("lan", "Yes", "true"),
+        ("lan", "no", "false"),
+    ] {
+        options.set_all(&format!("{key} = {typed}")).unwrap();
+        assert_eq!(options.get(key).unwrap(), read);
+    }
+    for (text, readings) in [
+        ("log.size=500M", "500MB (powers of 1000) or 500MiB"),
+        ("log.size=1.1 g", "1.1GB (powers of 1000) or 1.1GiB"),
+        ("log.keep=6M", "minutes or months; write 6min"),
+    ] {
+        let error = options.set_all(text).unwrap_err().to_string();
+        assert!(error.contains(readings), "{error}");
+    }
+}
+
+#[test]
 fn an_unknown_key_is_told_the_nearest() {
     for (wrong, nearest) in [
         ("dht.retry", "dht.retries"),
         ("relay", "relays"),
+        ("publish_only", "delivery.publish_only"),
+        ("publishonly", "delivery.publish_only"),
+        ("port", "dht.port"),
+        ("size", "log.size or values.size"),
         ("Event_Capacity", "event_capacity"),
         ("bubble.enabled", "bubble_merge.enabled"),
     ] {
@@ -275,7 +305,7 @@ fn after_any_option_a_wrong_line_is_an_error_with_its_number() {
             "[section]",
             "Relayz = disabled",
             "proxy: http://ann:sesame@proxy.example",
-            "log.size = 1GB",
+            "log.size = 1G",
             "log.path =",
             "log.path == a",
             "log.path = \"a",
