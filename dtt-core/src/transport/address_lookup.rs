@@ -24,6 +24,9 @@ impl<T: AddressLookup> AddressLookup for Lookup<T> {
     }
 
     fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {
+        if self.1.is_probe_key(&id) {
+            return None;
+        }
         let (found, relays) = (self.0.resolve(id)?, self.1.clone());
         Some(Box::pin(found.map(move |item| item.map(|item| for_iroh(&item, &relays)))))
     }
@@ -86,5 +89,15 @@ mod tests {
         let own = EndpointData::new(vec![TransportAddr::Relay(url("?token=sésame"))]);
         Lookup(service.clone(), RelayList::default()).publish(&own);
         assert_eq!(*service.0.lock().unwrap(), [url("")]);
+    }
+
+    #[test]
+    fn a_probe_of_the_home_relay_asks_no_service() {
+        let relays = RelayList::from_iter([url("?token=sesame")]);
+        let key = relays.probe_key(&url("")).unwrap();
+        let known = MemoryLookup::new();
+        known.add_endpoint_info(EndpointAddr::new(key).with_relay_url(url("")));
+        assert!(known.resolve(key).is_some());
+        assert!(Lookup(known, relays).resolve(key).is_none());
     }
 }

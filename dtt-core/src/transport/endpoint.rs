@@ -29,10 +29,7 @@ use super::{
     timers,
 };
 use crate::{
-    base::{
-        connection::Connection, mode::NodeMode, platform::HAS_UDP, random::generate_secret_key, sync::Unpoisoned,
-        time::timeout,
-    },
+    base::{connection::Connection, mode::NodeMode, platform::HAS_UDP, sync::Unpoisoned, time::timeout},
     transport::platform,
 };
 
@@ -245,10 +242,15 @@ impl SharedEndpoint {
 
     /// Makes iroh send on its connection to the home relay. If the router has changed its address, the relay answers with a reset, and iroh
     /// reconnects at once. iroh 1.4 has no call for that, so this dials a key that nobody has.
+    ///
+    /// One probe serves all who ask while it runs.
     pub(crate) async fn probe_home_relay(&self) {
+        let Some(access) = self.relays() else { return };
+        let Ok(_probing) = access.home_probe.try_lock() else { return };
         let Some(endpoint) = self.get() else { return };
         let Some(home) = endpoint.addr().relay_urls().next().cloned() else { return };
-        let nobody = EndpointAddr::new(generate_secret_key().public()).with_relay_url(home);
+        let Some(key) = access.list.probe_key(&home) else { return };
+        let nobody = EndpointAddr::new(key).with_relay_url(home);
         // No answer can come.
         let _ = timeout(timers::HOME_RELAY_PROBE_TIME, endpoint.connect(nobody, RELAY_PROBE_ALPN)).await;
     }

@@ -317,6 +317,11 @@ impl Nearby {
         seen.iter().map(|(_, seen)| seen).filter(|seen| topic.is_shown(seen)).map(|seen| seen.address.clone()).collect()
     }
 
+    /// Whether any other node was seen, of whichever topic.
+    pub(crate) fn has_seen_any_node(&self) -> bool {
+        !self.lan.seen().is_empty()
+    }
+
     /// The topic is no longer announced.
     pub(crate) fn close(&self) {
         self.lan.topics().remove(&self.number);

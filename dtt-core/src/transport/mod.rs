@@ -28,6 +28,9 @@ mod relay_choice;
 mod relay_fault;
 mod relay_list;
 #[cfg(not(target_family = "wasm"))]
+mod relay_pings;
+mod relay_refusals;
+#[cfg(not(target_family = "wasm"))]
 mod resolver;
 #[cfg_attr(target_family = "wasm", path = "page/sockets.rs")]
 pub(crate) mod sockets;

@@ -1,29 +1,24 @@
 //! The parts of iroh and of the network that only an operating system has. `page/platform.rs` is the same for a browser.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{SinkExt, TryFutureExt, TryStreamExt};
 use hyper_util::client::proxy::matcher::Matcher;
 use if_addrs::IfAddr;
 use iroh::{Endpoint, EndpointId, RelayConfig, RelayUrl, endpoint::Builder};
-use iroh_relay::{
-    client::{Client, ClientBuilder, ConnectError},
-    protos::relay::{ClientToRelayMsg, RelayToClientMsg},
-};
+use iroh_relay::client::{Client, ClientBuilder, ConnectError};
+use tokio::sync::Notify;
 use url::Url;
 
-use super::{relay_fault::Fault, resolver::system_resolver, timers};
+pub(super) use super::relay_pings::RelayPings;
+use super::{relay_fault::Fault, resolver::system_resolver};
 use crate::base::{
     error::{Error, Result},
     random::generate_secret_key,
-    time::timeout,
 };
-
-/// A QUIC long header with a reserved version, a destination id of eight zeros and no source id. Every QUIC server answers it with a
-/// Version Negotiation packet, and keeps no state for it (RFC 9000, sections 5.2.2 and 15).
-const PING_HEADER: [u8; 6] = [0xC0, 0x1A, 0x2A, 0x3A, 0x4A, 8];
-/// A server may ignore a shorter packet.
-const PING_BYTES: usize = 1200;
 
 /// Binds these addresses in place of the default ones, if there are any.
 pub(crate) fn bind_to(builder: Builder, addresses: &[SocketAddr]) -> Result<Builder> {
@@ -37,8 +32,8 @@ pub(crate) fn bound_sockets(endpoint: &Endpoint) -> Vec<SocketAddr> {
     endpoint.bound_sockets()
 }
 
-pub(super) fn with_system_resolver(builder: Builder) -> Builder {
-    builder.dns_resolver(system_resolver())
+pub(super) fn with_system_resolver(builder: Builder, late_answer: Arc<Notify>) -> Builder {
+    builder.dns_resolver(system_resolver(late_answer))
 }
 
 /// Each interface's name, address and prefix length.
@@ -48,6 +43,14 @@ pub(super) fn interfaces() -> Vec<(String, IpAddr, u8)> {
         IfAddr::V6(address) => (interface.name, address.ip.into(), address.prefixlen),
     };
     if_addrs::get_if_addrs().unwrap_or_default().into_iter().map(parts).collect()
+}
+
+/// Why the system does not list its interfaces, if it does not.
+pub(crate) fn interfaces_fault() -> Option<String> {
+    let error = if_addrs::get_if_addrs().err()?;
+    let remedy =
+        if cfg!(target_os = "linux") { "; under systemd, add AF_NETLINK to RestrictAddressFamilies" } else { "" };
+    Some(format!("the node does not know its addresses, since it cannot list the network interfaces: {error}{remedy}"))
 }
 
 /// `exceptions` is the value of `NO_PROXY`.
@@ -68,34 +71,16 @@ pub(super) fn probe_relay(
 
 /// Pings a peer through a relay until the peer answers, or the connection to the relay fails.
 pub(super) fn ping_through_relay(
+    pings: &RelayPings,
     endpoint: &Endpoint,
     relay: RelayConfig,
     proxy: Option<Url>,
     peer: EndpointId,
 ) -> impl Future<Output = Result<(), Fault>> + use<> {
-    let client = connect_to_relay(endpoint, relay, proxy);
-    async move {
-        let mut client = client.await?;
-        let mut ping = PING_HEADER.to_vec();
-        ping.resize(PING_BYTES, 0);
-        loop {
-            let message = ClientToRelayMsg::Datagrams { dst_endpoint_id: peer, datagrams: ping.as_slice().into() };
-            client.send(message).await.map_err(|error| Fault::Unreachable(error.to_string()))?;
-            if let Ok(outcome) = timeout(timers::RELAY_PING_INTERVAL, datagram_from(peer, &mut client)).await {
-                return outcome;
-            }
-        }
-    }
-}
-
-async fn datagram_from(peer: EndpointId, client: &mut Client) -> Result<(), Fault> {
-    while let Some(message) = client.next().await {
-        let message = message.map_err(|error| Fault::Unreachable(error.to_string()))?;
-        if matches!(message, RelayToClientMsg::Datagrams { remote_endpoint_id, .. } if remote_endpoint_id == peer) {
-            return Ok(());
-        }
-    }
-    Err(Fault::Unreachable("the relay has closed the connection".to_owned()))
+    let url = relay.url.clone();
+    let with_faults = |client: Client| client.map_err(Fault::unreachable).sink_map_err(Fault::unreachable);
+    let connect = connect_to_relay(endpoint, relay, proxy).map_ok(with_faults);
+    pings.clone().ping(url, peer, connect, endpoint.closed())
 }
 
 /// The client has a key of its own, since a relay delivers only to the newest connection of a key.

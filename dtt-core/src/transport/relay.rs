@@ -28,6 +28,9 @@ use crate::{
 pub(crate) struct RelayAccess {
     pub(crate) list: RelayList,
     pub(crate) choice: RelayChoice,
+    /// Held while the connection to the home relay is probed.
+    pub(super) home_probe: Arc<tokio::sync::Mutex<()>>,
+    pings: platform::RelayPings,
     proxy: Option<Url>,
     ca_file: Option<PathBuf>,
 }
@@ -44,7 +47,8 @@ impl RelayAccess {
             Some(text) => parse::proxy(text),
             None => proxy_of_environment(&list.map().urls::<Vec<_>>(), |name| env::var(name).ok()),
         };
-        Self { choice: RelayChoice::new(list.clone()), list, proxy, ca_file }
+        let choice = RelayChoice::new(list.clone());
+        Self { list, choice, home_probe: Arc::default(), pings: platform::RelayPings::default(), proxy, ca_file }
     }
 
     pub(crate) fn has_proxy(&self) -> bool {
@@ -54,7 +58,7 @@ impl RelayAccess {
     /// Every endpoint that opens a connection begins here, so that it has the node's proxy, CAs and name servers.
     pub(crate) fn endpoint_builder(&self) -> Result<Builder> {
         let roots = self.roots(env::var_os("SSL_CERT_FILE"))?;
-        let builder = platform::with_system_resolver(Endpoint::builder(presets::Minimal));
+        let builder = platform::with_system_resolver(Endpoint::builder(presets::Minimal), self.choice.late_answer());
         let builder = builder.ca_tls_config(CaTlsConfig::embedded().with_extra_roots(roots));
         Ok(self.proxy.iter().fold(builder, |builder, proxy| builder.proxy_url(proxy.clone())))
     }
@@ -89,7 +93,7 @@ impl RelayAccess {
     ) -> impl Future<Output = Result<(), Fault>> + use<> {
         let own = self.list.configs().find(|config| config.url == relay);
         let relay = own.map_or_else(|| RelayConfig::new(relay, None), Arc::unwrap_or_clone);
-        platform::ping_through_relay(endpoint, relay, self.proxy.clone(), peer)
+        platform::ping_through_relay(&self.pings, endpoint, relay, self.proxy.clone(), peer)
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     fmt,
     net::{IpAddr, SocketAddr},
     pin::pin,
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 use futures_util::{Stream, StreamExt, future::OptionFuture, stream};
@@ -19,9 +19,16 @@ use iroh::{
 };
 use tokio::sync::Notify;
 
-use super::{address_ranking, outside_addresses::OutsideAddresses, relay_list::RelayList, timers};
+use super::{
+    address_ranking,
+    outside_addresses::OutsideAddresses,
+    relay_list::RelayList,
+    relay_refusals::{Refusal, Refusals},
+    timers,
+};
 use crate::base::{
     platform::HAS_UDP,
+    sync::Unpoisoned,
     time::{Instant, sleep_until},
 };
 
@@ -36,6 +43,10 @@ pub(crate) struct RelayChoice {
     map: RelayMap,
     /// Notified when hole punching may need the node's outside addresses.
     demand: Arc<Notify>,
+    /// Notified when a name has resolved, perhaps too late for the last round of probes.
+    late_answer: Arc<Notify>,
+    /// The relays that are kept out of the map, since they refuse the node.
+    excluded: Arc<Mutex<BTreeSet<RelayUrl>>>,
 }
 
 /// What a choice depends on.
@@ -43,6 +54,8 @@ pub(crate) struct RelayChoice {
 struct Situation {
     /// The home relay, if the node is connected to it.
     home: Option<RelayUrl>,
+    /// The relay that iroh has chosen, if it has refused the last attempt to connect.
+    refusal: Option<(RelayUrl, Refusal)>,
     /// Without ports, since behind a symmetric NAT each relay sees another one.
     ips: BTreeSet<IpAddr>,
 }
@@ -75,7 +88,11 @@ impl fmt::Debug for RelayChoice {
 
 impl RelayChoice {
     pub(super) fn new(all: RelayList) -> Self {
-        Self { map: all.map(), all, demand: Arc::default() }
+        Self { map: all.map(), all, demand: Arc::default(), late_answer: Arc::default(), excluded: Arc::default() }
+    }
+
+    pub(super) fn late_answer(&self) -> Arc<Notify> {
+        self.late_answer.clone()
     }
 
     /// The map for a new endpoint of the node.
@@ -105,6 +122,7 @@ impl RelayChoice {
         let changes = stream::iter(endpoints).flat_map(|it| it.home_relay_status().or(it.watch_addr()).stream());
         let situations = changes.map(|(status, own)| Situation {
             home: status.iter().find(|relay| relay.is_connected()).map(|relay| relay.url().clone()),
+            refusal: status.iter().find_map(|relay| Some((relay.url().clone(), Refusal::of(relay)?))),
             ips: outside.add_to(own).ip_addrs().map(|address| address.ip()).collect(),
         });
         let act = |action| {
@@ -141,6 +159,7 @@ impl RelayChoice {
         let mut situations = pin!(situations);
         let mut last = Situation::default();
         let mut failed = None;
+        let mut refusals = Refusals::default();
         let mut probed = Probed::All;
         let mut choose_until = Instant::now();
         let mut discover_until = Instant::now();
@@ -153,6 +172,8 @@ impl RelayChoice {
                 Some(home) if Instant::now() < discover_until => (Probed::Home(home), Some(discover_until)),
                 Some(_) => (Probed::Nothing, Some(discover_until + timers::ADDRESS_DISCOVERY_INTERVAL)),
             };
+            let (excluded, excluded_until) = refusals.excluded(&self.all, last.home.is_some());
+            let has_other_relays = self.exclude(excluded);
             if wanted != probed {
                 match wanted {
                     Probed::All => act(Action::ForgetAddresses).await,
@@ -164,6 +185,11 @@ impl RelayChoice {
                     act(Action::ProbeNow).await;
                 }
                 probed = wanted;
+            } else if has_other_relays {
+                self.fill_map(&probed);
+                if last.home.is_none() {
+                    act(Action::ProbeNow).await;
+                }
             }
             let now = tokio::select! {
                 biased;
@@ -176,6 +202,13 @@ impl RelayChoice {
                     discover_until = Instant::now() + timers::ADDRESS_DISCOVERY_TIME;
                     continue;
                 }
+                () = self.late_answer.notified() => {
+                    if last.home.is_none() {
+                        act(Action::ProbeNow).await;
+                    }
+                    continue;
+                }
+                Some(()) = OptionFuture::from(excluded_until.map(sleep_until)) => continue,
                 Some(()) = OptionFuture::from(until.map(sleep_until)) => {
                     if probed == Probed::Nothing {
                         discover_until = Instant::now();
@@ -188,7 +221,15 @@ impl RelayChoice {
             };
             choose_until = Instant::now() + timers::RELAY_CHOICE_TIME;
             discover_until = choose_until;
+            if now.home != last.home {
+                let origin = now.home.as_ref().map(|home| home.origin().ascii_serialization());
+                tracing::info!(target: "dtt::node", "home relay: {}", origin.as_deref().unwrap_or("none"));
+            }
+            if let Some((relay, refusal)) = &now.refusal {
+                refusals.refused(relay, refusal);
+            }
             if let Some(home) = &now.home {
+                refusals.accepted(home);
                 if let Some(failed) = failed.take().filter(|failed| failed != home) {
                     left(&failed);
                 }
@@ -203,10 +244,20 @@ impl RelayChoice {
         }
     }
 
+    /// Returns whether that is a change.
+    fn exclude(&self, relays: BTreeSet<RelayUrl>) -> bool {
+        let mut excluded = self.excluded.lock().unpoisoned();
+        let is_change = *excluded != relays;
+        *excluded = relays;
+        is_change
+    }
+
     fn fill_map(&self, probed: &Probed) {
+        let excluded = self.excluded.lock().unpoisoned();
         for config in self.all.configs() {
             let url = config.url.clone();
             match probed {
+                _ if excluded.contains(&url) => self.map.remove(&url),
                 Probed::All => self.map.insert(url, config),
                 Probed::Home(home) if *home == url => self.map.insert(url, config),
                 // To reach a peer at its own home relay, iroh takes the token from the map.
@@ -220,7 +271,8 @@ impl RelayChoice {
 
     /// A dial needs the tokens at once. iroh would keep a relay's connection without its token for as long as the relay is dialed.
     fn prepare_dial(&self) {
-        for config in self.all.configs() {
+        let excluded = self.excluded.lock().unpoisoned();
+        for config in self.all.configs().filter(|config| !excluded.contains(&config.url)) {
             if config.auth_token.is_some() && !self.map.contains(&config.url) {
                 self.map.insert(config.url.clone(), without_address_discovery(&config));
             }
@@ -342,7 +394,7 @@ mod tests {
                 match event {
                     At(home, network) => {
                         let ips = [[192, 0, 2, network].into()].into();
-                        changes.send(Situation { home: home.map(url), ips }).unwrap();
+                        changes.send(Situation { home: home.map(url), refusal: None, ips }).unwrap();
                     }
                     Dial => {
                         choice.prepare_dial();
@@ -360,6 +412,53 @@ mod tests {
         };
         tokio::join!(follow, script);
         assert_eq!(choice.full_map(), choice.all.map());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusing_relay_is_left_out_for_a_while_and_a_late_name_starts_probes() {
+        let url = |host: &str| format!("https://{host}").parse::<RelayUrl>().unwrap();
+        let choice = RelayChoice::new(["a/?token=old", "b/?token=new"].map(url).into_iter().collect());
+        let offered = || -> String { choice.map.urls::<Vec<_>>().iter().filter_map(|url| url.host_str()).collect() };
+        let at = |host| Situation { home: Some(url(host)), ..Situation::default() };
+        let refused = |host, refusal| Situation { refusal: Some((url(host), refusal)), ..Situation::default() };
+        let (changes, mut situations) = tokio::sync::mpsc::unbounded_channel();
+        let last_round = RefCell::new(String::new());
+        let act = |action| {
+            if matches!(action, Action::ProbeNow) {
+                last_round.replace(offered());
+            }
+            std::future::ready(())
+        };
+        let follow = choice.follow(stream::poll_fn(|cx| situations.poll_recv(cx)), act, || false, |_| {});
+        let script = async {
+            choice.late_answer().notify_one();
+            // The situation, how long it lasts, the relays of the last round of probes, and those of a dial afterward.
+            let steps = [
+                (Situation::default(), 1, "ab", "ab"),
+                (refused("a", Refusal::Denied), 1, "b", "b"),
+                (at("b"), 598, "", "b"),
+                (at("b"), 2, "b", "ab"),
+                (refused("a", Refusal::Unavailable("503".into())), 1, "b", "b"),
+                (at("b"), 58, "", "b"),
+                (at("b"), 2, "b", "ab"),
+                (refused("b", Refusal::Denied), 10, "a", "a"),
+                (refused("a", Refusal::Denied), 49, "ab", "ab"),
+                (refused("a", Refusal::Denied), 2, "b", "b"),
+                (at("a"), 1, "", "a"),
+            ];
+            for (step, (situation, seconds, probed, dialed)) in steps.into_iter().enumerate() {
+                changes.send(situation).unwrap();
+                sleep(Duration::from_secs(seconds)).await;
+                assert_eq!(last_round.take(), probed, "step {step}");
+                choice.prepare_dial();
+                assert_eq!(offered(), dialed, "step {step}");
+            }
+            choice.late_answer().notify_one();
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(last_round.take(), "", "the node has a relay");
+            drop(changes);
+        };
+        tokio::join!(follow, script);
     }
 
     #[tokio::test]

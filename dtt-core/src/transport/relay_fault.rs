@@ -10,3 +10,9 @@ pub(crate) enum Fault {
     /// The innermost error.
     Unreachable(String),
 }
+
+impl Fault {
+    pub(super) fn unreachable(reason: impl ToString) -> Self {
+        Self::Unreachable(reason.to_string())
+    }
+}

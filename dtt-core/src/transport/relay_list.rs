@@ -3,10 +3,15 @@
 //! iroh logs and publishes the URL of a relay, so it gets the URL without the token, and sends the token in a header. Within a topic, a URL
 //! has its token: the holder of a ticket may not be configured for that relay, and earlier releases know the relay only by the whole URL.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
-use iroh::{EndpointAddr, RelayConfig, RelayMap, RelayUrl, TransportAddr};
+use iroh::{EndpointAddr, EndpointId, RelayConfig, RelayMap, RelayUrl, TransportAddr};
 use url::Url;
+
+use crate::base::random::generate_secret_key;
 
 /// The relays of the option `relays`. Cheap to clone.
 #[derive(Clone, Default)]
@@ -16,6 +21,7 @@ struct Relay {
     /// As the option has it.
     url: RelayUrl,
     for_iroh: Arc<RelayConfig>,
+    probe_key: OnceLock<EndpointId>,
 }
 
 impl Relay {
@@ -28,7 +34,7 @@ impl Relay {
             Some(token) => RelayConfig::new(url_without_token(&url), quic).with_auth_token(token),
             None => RelayConfig::new(url.clone(), quic),
         };
-        Self { url, for_iroh: Arc::new(for_iroh) }
+        Self { url, for_iroh: Arc::new(for_iroh), probe_key: OnceLock::new() }
     }
 }
 
@@ -57,6 +63,16 @@ impl RelayList {
     /// A new map of all relays.
     pub(crate) fn map(&self) -> RelayMap {
         self.configs().collect()
+    }
+
+    /// The key that a probe of this relay dials. Nobody has it. Each relay has its own, since iroh also sends to a key's earlier relays.
+    pub(super) fn probe_key(&self, url: &RelayUrl) -> Option<EndpointId> {
+        let relay = self.0.iter().find(|relay| relay.for_iroh.url == *url)?;
+        Some(*relay.probe_key.get_or_init(|| generate_secret_key().public()))
+    }
+
+    pub(super) fn is_probe_key(&self, id: &EndpointId) -> bool {
+        self.0.iter().any(|relay| relay.probe_key.get() == Some(id))
     }
 
     /// An address as iroh has to dial it. For a relay of the list, the node's own token replaces the one in the address, or iroh would

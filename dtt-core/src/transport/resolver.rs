@@ -13,7 +13,7 @@ use std::{
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::dns::{BoxIter, DNS_TIMEOUT, DnsError, DnsResolver, Resolver, TxtRecordData};
 use lru::LruCache;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::timers;
 use crate::base::{
@@ -41,12 +41,21 @@ struct Name {
     is_pending: bool,
 }
 
+impl Name {
+    fn keeps_callers_waiting(&self) -> bool {
+        let is_slow = self.asked_at.is_some_and(|at| at.elapsed() > timers::STALE_ANSWER_AFTER);
+        is_slow && !matches!(self.answer, Some(Ok(_)))
+    }
+}
+
 /// iroh gives up a lookup after 3 s, and the system takes 5 s to pass over a dead name server. So a query outlives its callers, and its
 /// answer serves later callers while the next query is slow (RFC 8767).
 #[derive(Clone)]
 struct SystemResolver {
     names: Arc<Mutex<LruCache<String, watch::Sender<Name>>>>,
     start_query: StartQuery,
+    /// Notified when a slow query has found the first addresses of a name. Its callers may have given up.
+    late_answer: Arc<Notify>,
 }
 
 impl std::fmt::Debug for SystemResolver {
@@ -55,8 +64,8 @@ impl std::fmt::Debug for SystemResolver {
     }
 }
 
-pub(super) fn system_resolver() -> DnsResolver {
-    DnsResolver::custom(SystemResolver::new(Arc::new(getaddrinfo)))
+pub(super) fn system_resolver(late_answer: Arc<Notify>) -> DnsResolver {
+    DnsResolver::custom(SystemResolver::new(Arc::new(getaddrinfo), late_answer))
 }
 
 /// On a thread of its own, since the call cannot be canceled and a runtime waits for its blocking tasks.
@@ -68,8 +77,8 @@ fn getaddrinfo(host: String, done: Box<dyn FnOnce(Answer) + Send>) -> io::Result
 }
 
 impl SystemResolver {
-    fn new(start_query: StartQuery) -> Self {
-        Self { names: Arc::new(Mutex::new(LruCache::sparse(MAX_NAMES))), start_query }
+    fn new(start_query: StartQuery, late_answer: Arc<Notify>) -> Self {
+        Self { names: Arc::new(Mutex::new(LruCache::sparse(MAX_NAMES))), start_query, late_answer }
     }
 
     async fn resolve(&self, host: String) -> Answer {
@@ -101,7 +110,15 @@ impl SystemResolver {
             return;
         }
         let asked = name.clone();
-        if let Err(error) = (self.start_query)(host, Box::new(move |answer| complete(&asked, answer))) {
+        let late_answer = self.late_answer.clone();
+        let done = move |answer: Answer| {
+            let is_late = answer.is_ok() && asked.borrow().keeps_callers_waiting();
+            complete(&asked, answer);
+            if is_late {
+                late_answer.notify_one();
+            }
+        };
+        if let Err(error) = (self.start_query)(host, Box::new(done)) {
             complete(name, Err(error.to_string()));
         }
     }
@@ -149,7 +166,7 @@ impl Resolver for SystemResolver {
     }
 
     fn reset(&self) -> Box<dyn Resolver> {
-        Box::new(Self::new(self.start_query.clone()))
+        Box::new(Self::new(self.start_query.clone(), self.late_answer.clone()))
     }
 }
 
@@ -164,7 +181,7 @@ mod tests {
     use crate::base::time::sleep;
 
     /// A system that answers its nth query with 192.0.2.n after this delay. The query with the number `fails` finds nothing.
-    fn resolver(delay: Duration, fails: u8) -> DnsResolver {
+    fn resolver(delay: Duration, fails: u8, late_answer: Arc<Notify>) -> DnsResolver {
         let queries = AtomicU8::new(0);
         let start_query = move |_: String, done: Box<dyn FnOnce(Answer) + Send>| {
             let number = queries.fetch_add(1, Ordering::Relaxed) + 1;
@@ -174,7 +191,7 @@ mod tests {
             });
             Ok(())
         };
-        DnsResolver::custom(SystemResolver::new(Arc::new(start_query)))
+        DnsResolver::custom(SystemResolver::new(Arc::new(start_query), late_answer))
     }
 
     /// The number of the query whose answer iroh gets.
@@ -188,14 +205,14 @@ mod tests {
     #[tokio::test]
     async fn addresses_come_from_getaddrinfo() {
         // `getaddrinfo` answers this without a query.
-        let resolver = system_resolver();
+        let resolver = system_resolver(Arc::default());
         let found = resolver.lookup_ipv4_ipv6("192.0.2.1", Duration::from_secs(600)).await.unwrap();
         assert_eq!(Vec::from_iter(found), [Ipv4Addr::new(192, 0, 2, 1)]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn lookups_share_a_query_and_see_a_changed_answer_soon() {
-        let resolver = resolver(Duration::from_millis(20), 2);
+        let resolver = resolver(Duration::from_millis(20), 2, Arc::default());
         assert_eq!(query_number(&resolver).await, Some(1));
         assert_eq!(query_number(&resolver).await, Some(1));
         sleep(timers::NAME_TTL).await;
@@ -207,11 +224,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_system_that_is_slower_than_irohs_timeout_still_resolves() {
-        let resolver = resolver(Duration::from_secs(5), 0);
+        let resolver = resolver(Duration::from_secs(5), 0, Arc::default());
         assert_eq!(query_number(&resolver).await, None);
         for earlier_query in 1..4 {
             sleep(Duration::from_secs(25)).await;
             assert_eq!(query_number(&resolver).await, Some(earlier_query));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_slow_query_that_finds_the_first_addresses_is_announced() {
+        for (milliseconds, expected) in [(20, [false; 3]), (5000, [false, true, false])] {
+            let late_answer = Arc::new(Notify::new());
+            let resolver = resolver(Duration::from_millis(milliseconds), 1, late_answer.clone());
+            for is_announced in expected {
+                query_number(&resolver).await;
+                assert_eq!(timeout(Duration::from_secs(9), late_answer.notified()).await.is_ok(), is_announced);
+            }
         }
     }
 }

@@ -30,9 +30,28 @@ pub(super) const ADDRESS_DISCOVERY_TIME: Duration = Duration::from_secs(15);
 pub(super) const ADDRESS_DISCOVERY_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a dial is kept whose only purpose is its first packet to the home relay.
 pub(super) const HOME_RELAY_PROBE_TIME: Duration = Duration::from_millis(250);
-/// How often a ping through a relay is repeated. The peer may be reconnecting to that relay.
+/// How long a relay that has refused the node is not chosen.
+pub(super) const RELAY_EXCLUSION_TIME: Duration = Duration::from_secs(60);
+/// The same if it has rejected the token or the key, and another relay works. That lasts until somebody changes a configuration.
+pub(super) const DENYING_RELAY_EXCLUSION_TIME: Duration = Duration::from_secs(600);
+/// How often a ping through a relay is repeated.
 #[cfg(not(target_family = "wasm"))]
-pub(super) const RELAY_PING_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const RELAY_PING_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(500), Duration::from_secs(4));
+/// Until then the peer may be reconnecting to that relay, and the interval does not grow.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const RELAY_PING_BACKOFF_AFTER: Duration = Duration::from_secs(4);
+/// How long the connection for pings waits for further ones.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const RELAY_PING_LINGER: Duration = Duration::from_millis(500);
+/// How long its failure also fails new pings. A failed ping is repeated later than that.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const RELAY_FAULT_TTL: Duration = Duration::from_millis(500);
+/// How often the relay itself is pinged on that connection. It has to answer before the next time.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const RELAY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the relay may take to accept that connection, or data on it.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 
 // Names
 

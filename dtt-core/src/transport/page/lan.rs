@@ -37,5 +37,9 @@ impl Nearby {
         match *self {}
     }
 
+    pub(crate) fn has_seen_any_node(&self) -> bool {
+        match *self {}
+    }
+
     pub(crate) fn close(&self) {}
 }

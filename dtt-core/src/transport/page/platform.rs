@@ -1,6 +1,9 @@
 //! A page has a WebSocket to its relay, and no other way out. The browser sees to proxies and certificates.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use iroh::{Endpoint, EndpointId, RelayConfig, RelayUrl, endpoint::Builder};
 use iroh_relay::{
@@ -8,6 +11,7 @@ use iroh_relay::{
     protos::handshake,
 };
 use send_wrapper::SendWrapper;
+use tokio::sync::Notify;
 use url::Url;
 
 use super::relay_fault::Fault;
@@ -21,12 +25,16 @@ pub(crate) fn bound_sockets(_: &Endpoint) -> Vec<SocketAddr> {
     Vec::new()
 }
 
-pub(super) fn with_system_resolver(builder: Builder) -> Builder {
+pub(super) fn with_system_resolver(builder: Builder, _late_answer: Arc<Notify>) -> Builder {
     builder
 }
 
 pub(super) fn interfaces() -> Vec<(String, IpAddr, u8)> {
     Vec::new()
+}
+
+pub(crate) fn interfaces_fault() -> Option<String> {
+    None
 }
 
 pub(super) fn uses_proxy(_: &RelayUrl, _exceptions: &str) -> bool {
@@ -48,11 +56,15 @@ pub(super) fn probe_relay(
     })
 }
 
+#[derive(Clone, Default)]
+pub(super) struct RelayPings {}
+
 pub(super) fn ping_through_relay(
+    _: &RelayPings,
     _: &Endpoint,
     _: RelayConfig,
     _proxy: Option<Url>,
     _: EndpointId,
 ) -> impl Future<Output = Result<(), Fault>> + use<> {
-    std::future::ready(Err(Fault::Unreachable("a page has no direct path to compare with".into())))
+    std::future::ready(Err(Fault::unreachable("a page has no direct path to compare with")))
 }

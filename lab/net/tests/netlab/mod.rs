@@ -59,6 +59,16 @@ mod short {
     }
 
     #[test]
+    fn a_relay_that_refuses_is_left() {
+        relays::refusing_relay();
+    }
+
+    #[test]
+    fn silent_leaves_share_one_relay_connection() {
+        relays::silent_leaves(6);
+    }
+
+    #[test]
     fn a_relay_behind_a_proxy() {
         relays::proxy();
     }

@@ -245,3 +245,58 @@ pub(crate) fn failover() {
     assert!(offices[0].await_heard(&text, LIMIT).unwrap().is_some());
     println!("heard through the second relay after {:.1?}", begin.elapsed());
 }
+
+/// The nearest relay answers probes, but has another token by now. Two members that need a relay meet at the other one.
+pub(crate) fn refusing_relay() {
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let near = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
+    let far = second_relay(&world, &near, "relay.test");
+    let [url, ca] = options_for(&far);
+    let options = [format!("{url},{}/?token=old", near.url), ca];
+    let members = [1, 2].map(|index| {
+        let host = behind(&world, Nat::PortPerDestination, index);
+        world.switch().set_link_between(far.port(), host.port(), Link::new(150, 0));
+        start(host, index, &options)
+    });
+    let mut offices = meet(members, "an old token");
+    says(&mut offices, "address", &OTHER_RELAY.to_string());
+    assert!(talk(&mut offices, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
+}
+
+/// A site loses its uplink. The member that its leaves are attached to pings all of them over one connection to the relay.
+pub(crate) fn silent_leaves(count: u8) {
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let relay = world.relay(RELAY).unwrap();
+    let relays = format!("relays={}", relay.url);
+    let mut fleet = Swarm::of(vec![Peer::start_with_options(&world, 1, &[&relays]).unwrap()], "silent leaves");
+    for index in 2..count + 2 {
+        fleet.add(Peer::start_with_options(&world, index, &[&relays, "delivery.publish_only=true"]).unwrap());
+    }
+    fleet.join_all().unwrap();
+    let deadline = Instant::now() + LIMIT;
+    while fleet.peer(0).ask("paths").unwrap().matches("direct").count() < count.into() {
+        assert!(Instant::now() < deadline, "not all leaves have a direct path");
+        thread::sleep(Duration::from_millis(100));
+    }
+
+    let host = fleet.peers()[0].host();
+    let connections = || {
+        let mut command = host.namespace().command("ss");
+        let listed = command.args(["-Htn", "state", "established", "dst", &RELAY.to_string()]).output().unwrap();
+        listed.stdout.lines().count()
+    };
+    world.switch().partition(|port| usize::from(port == host.port() || port == relay.port()));
+    // The first one is that of the endpoint.
+    while connections() < 2 {
+        assert!(Instant::now() < deadline, "no leaf is pinged");
+        thread::sleep(Duration::from_millis(100));
+    }
+    // Each leaf misses a keep-alive meanwhile. iroh's probes of the relay's latency may add a connection for a moment.
+    thread::sleep(Duration::from_secs(8));
+    let mut counts = Vec::new();
+    for _ in 0..20 {
+        counts.push(connections());
+        thread::sleep(Duration::from_millis(100));
+    }
+    assert!(counts.iter().any(|count| *count <= 2), "{counts:?}");
+}
