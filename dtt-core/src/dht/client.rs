@@ -19,18 +19,20 @@ use tokio::{
         oneshot::{self, error::TryRecvError},
     },
 };
+use tokio_util::sync::CancellationToken;
 
 use super::{
     bootstrap::{BootstrapNodes, ROUTERS},
     fault::DhtFault,
     proto::ExternalAddress,
-    server::serve,
+    server::{bind_error, serve},
     socket::Client,
     timers,
 };
 use crate::{
     base::{
         error::{Error, Result},
+        mode::NodeMode,
         sync::Unpoisoned,
         task,
         time::{Instant, sleep},
@@ -68,6 +70,20 @@ struct State {
     doubted: Option<Instant>,
     /// The fault that was logged last.
     trouble: Option<DhtFault>,
+    users: Vec<Weak<User>>,
+}
+
+/// The node that a handle belongs to. The default is for a handle without a node, and is always active.
+#[derive(Debug, Default)]
+struct User {
+    mode: NodeMode,
+    closed: CancellationToken,
+}
+
+impl User {
+    fn is_active(&self) -> bool {
+        !self.mode.is_paused() && !self.closed.is_cancelled()
+    }
 }
 
 static CLIENTS: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
@@ -79,6 +95,7 @@ static CLIENTS: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
 pub struct Dht {
     pub(crate) shared: Arc<Shared>,
     pub(crate) config: DhtConfig,
+    _user: Option<Arc<User>>,
 }
 
 /// A handle that does not keep the client open.
@@ -87,14 +104,29 @@ pub(crate) struct WeakDht(Weak<Shared>, DhtConfig);
 
 impl WeakDht {
     pub(crate) fn upgrade(&self) -> Option<Dht> {
-        self.0.upgrade().map(|shared| Dht { shared, config: self.1.clone() })
+        self.0.upgrade().map(|shared| Dht { shared, config: self.1.clone(), _user: None })
     }
 }
 
 impl Dht {
     /// A handle to the client of this configuration.
     pub fn new(config: &DhtConfig) -> Self {
-        Self { shared: Shared::of(config), config: config.clone() }
+        Self::of_user(config, User::default())
+    }
+
+    /// A handle that needs the client only while its node is neither paused nor closed.
+    pub(crate) fn of_node(config: &DhtConfig, mode: &NodeMode, closed: &CancellationToken) -> Self {
+        Self::of_user(config, User { mode: mode.clone(), closed: closed.clone() })
+    }
+
+    fn of_user(config: &DhtConfig, user: User) -> Self {
+        let shared = Shared::of(config);
+        let user = Arc::new(user);
+        let mut state = shared.state();
+        state.users.retain(|user| user.strong_count() > 0);
+        state.users.push(Arc::downgrade(&user));
+        drop(state);
+        Self { shared, config: config.clone(), _user: Some(user) }
     }
 
     pub(crate) fn downgrade(&self) -> WeakDht {
@@ -138,9 +170,12 @@ impl Dht {
         }
     }
 
-    /// Closes the socket until the next query. A system that suspends the process may take the socket.
+    /// Closes the socket until the next query, unless the client has an active user. A system that suspends the process may take the socket.
     pub(crate) async fn rest(&self) {
         let _opening = self.shared.opening.lock().await;
+        if self.shared.state().users.iter().filter_map(Weak::upgrade).any(|user| user.is_active()) {
+            return;
+        }
         self.shared.close();
         self.shared.state().opened = None;
     }
@@ -244,7 +279,8 @@ impl Shared {
         self.close();
         self.state().opened = Some(Instant::now());
         let port = if self.config.server_mode() { Some(0) } else { self.config.port() };
-        let socket = bind(self.config.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED), port).await.map_err(failed)?;
+        let socket = bind(self.config.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED), port).await;
+        let socket = socket.map_err(|error| bind_error(&self.config, &error))?;
         self.run(0, socket).map_err(failed)?;
         self.enter(&entries.known);
         tracing::debug!(target: "dtt::dht", entries = entries.known.len(), "DHT client open");

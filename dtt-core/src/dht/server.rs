@@ -18,7 +18,9 @@ use crate::{
 
 /// Starts a node, and returns its address.
 pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, AsyncDht)> {
+    let own_config = config.clone();
     let started = spawn_blocking(move || {
+        let config = own_config;
         let mut builder = mainline::Dht::builder();
         builder.server_mode().request_timeout(config.request_timeout());
         config.bootstrap().iter().for_each(|names| _ = builder.bootstrap(names));
@@ -27,10 +29,23 @@ pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, AsyncDht)> {
         start(&builder)
     });
     let started = started.await.map_err(|_| Error::Internal("starting the DHT node panicked".into()))?;
-    let node = started.map_err(|error| Error::not_started("the DHT socket", &error))?.as_async();
+    let node = started.map_err(|error| bind_error(&config, &error))?.as_async();
     let address = node.info().await.local_addr();
     let ip = if address.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *address.ip() };
     Ok(((ip, address.port()).into(), node))
+}
+
+/// Names the option that has asked for what cannot be bound.
+pub(super) fn bind_error(config: &DhtConfig, error: &std::io::Error) -> Error {
+    let what = "the DHT socket";
+    let asked = match (error.kind(), config.bind_address(), config.port()) {
+        (ErrorKind::AddrNotAvailable, Some(address), _) => format!("{address} (option dht.bind_address)"),
+        (ErrorKind::AddrInUse | ErrorKind::PermissionDenied, _, Some(port)) => {
+            format!("UDP port {port} (option dht.port)")
+        }
+        _ => return Error::not_started(what, error),
+    };
+    Error::Bind { what, reason: format!("{asked}: {error}") }
 }
 
 /// Opens a node of the DHT. If its port is taken, mainline 8.0 returns the error or panics, as its threads happen to run.

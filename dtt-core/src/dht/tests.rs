@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     base::{
+        mode::NodeMode,
         task::{self, Lane},
         time::{sleep, timeout},
     },
@@ -28,12 +29,24 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_rested_goes_on_from_the_nodes_that_it_knew() {
+async fn a_client_rests_without_active_users_and_goes_on_from_the_nodes_that_it_knew() {
     let testnet = Testnet::with_nodes(4).unwrap();
     let config = DhtConfig::builder().bootstrap(Some(testnet.bootstrap()[..1].to_vec()));
     let config = config.bind_address(Some(Ipv4Addr::LOCALHOST)).request_timeout(Duration::from_secs(5)).build();
-    let (dht, key) = (Dht::new(&config), SigningKey::from_bytes(&[1; 32]).verifying_key());
+    let key = SigningKey::from_bytes(&[1; 32]).verifying_key();
+    let mode = NodeMode::default();
+    let dht = Dht::of_node(&config, &mode, &Default::default());
     assert_eq!(dht.get(key, None, None).await.expect("DHT nodes answer"), []);
+    mode.set_paused(true);
+    let without_node = Dht::new(&config);
+    dht.rest().await;
+    assert!(dht.shared.is_open(), "a handle without a node uses it");
+    drop(without_node);
+    let closed = Default::default();
+    let _of_other_node = Dht::of_node(&config, &NodeMode::default(), &closed);
+    dht.rest().await;
+    assert!(dht.shared.is_open(), "another node uses it");
+    closed.cancel();
     dht.rest().await;
     assert!(!dht.shared.is_open(), "its socket is closed");
     assert_eq!(dht.get(key, None, None).await.expect("DHT nodes answer"), []);

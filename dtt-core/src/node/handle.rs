@@ -168,7 +168,7 @@ impl Node {
         #[cfg(feature = "simulation")]
         super::simulated::serve(&gossip, &connections, &token);
         let connector = Connector::new(gossip.peers().clone(), connections.clone());
-        let dht = Dht::new(config.topics().dht_config());
+        let dht = Dht::of_node(config.topics().dht_config(), endpoint.mode(), &token);
         let state = match config.state_dir() {
             // Discovery's files are real ones. A simulated `state_dir` has only access lists.
             #[cfg(feature = "simulation")]

@@ -149,7 +149,8 @@ impl Node {
         if keys.protocol() == Protocol::V2 && is_open {
             return Err(Error::argument("rotation", "the topic is open on this node with another one"));
         }
-        let (topic_id, dht) = (*keys.topic_id(), Dht::new(config.dht_config()));
+        let topic_id = *keys.topic_id();
+        let dht = Dht::of_node(config.dht_config(), inner.endpoint.mode(), &inner.token);
         let known_peers = match &inner.state {
             Some(state) => {
                 state.recall(&dht).await;
