@@ -205,6 +205,7 @@ impl DiscoveryDriver {
 
     /// The same change has been applied to the topic's membership.
     pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool) {
+        tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "neighbor {}", if is_neighbor { "up" } else { "down" });
         let was_hosted = self.tracker.is_hosted();
         if is_neighbor {
             self.discovery.joins.neighbor_up(peer);

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::{
     dht::ExternalAddress,
-    transport::{Addresses, Fault, address_ranking, sockets},
+    transport::{Addresses, Fault, address_ranking, platform, sockets},
 };
 
 /// Blocks of IPv4 addresses, by their first byte, from which libtorrent takes no packet by default (`dht_tracker::incoming_packet`,
@@ -17,6 +17,8 @@ const IGNORED: [u8; 17] = [3, 6, 7, 9, 11, 19, 21, 22, 25, 26, 28, 29, 30, 33, 3
 pub(crate) struct Machine {
     /// What has become of a socket that takes no packets, as text.
     pub(super) lost_socket: Option<String>,
+    /// Why the interfaces cannot be listed, as text.
+    pub(super) interfaces_fault: Option<String>,
     pub(super) has_no_ipv4: bool,
     /// An own address from which many DHT nodes take no packet.
     pub(crate) ignored: Option<Ipv4Addr>,
@@ -51,8 +53,9 @@ impl Machine {
         fault: Option<Fault>,
     ) -> Self {
         let is_here = bootstrap.is_some_and(|nodes| nodes.iter().all(|node| node.starts_with("127.")));
-        let has_no_ipv4 = !is_here && !address_ranking::has_ipv4();
-        let Some(addresses) = addresses else { return Self { has_no_ipv4, ..Self::default() } };
+        let interfaces_fault = platform::interfaces_fault();
+        let has_no_ipv4 = !is_here && interfaces_fault.is_none() && !address_ranking::has_ipv4();
+        let Some(addresses) = addresses else { return Self { interfaces_fault, has_no_ipv4, ..Self::default() } };
         let own = addresses.endpoint().addr();
         let relay = match addresses.endpoint().failed_relay() {
             Some(failed) if failed.auth_denied_reason().is_some() => Relay::Refused,
@@ -68,6 +71,7 @@ impl Machine {
         let ignored = ips.find_map(ignored).filter(|_| bootstrap.is_none());
         Self {
             lost_socket: sockets::lost(addresses.endpoint()).await.map(|lost| lost.why),
+            interfaces_fault,
             has_no_ipv4,
             ignored,
             has_symmetric_nat: outside.is_some_and(|outside| outside.is_symmetric),

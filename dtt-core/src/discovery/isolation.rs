@@ -1,5 +1,7 @@
 //! Explains why a topic has no neighbor.
 
+use time::OffsetDateTime;
+
 use super::{
     environment::{Machine, Relay},
     search::{Near, Summary},
@@ -19,6 +21,11 @@ pub(super) struct Evidence {
     pub(super) search: Summary,
     /// The members that were seen on the local network, if the node looks for them there.
     pub(super) near: Option<Near>,
+    /// Whether a node of any topic was seen there.
+    pub(super) has_seen_any_node: bool,
+    pub(super) is_managed: bool,
+    /// This machine's time.
+    pub(super) unix_seconds: u64,
     pub(super) machine: Machine,
     /// Whether the topic is paused.
     pub(super) paused: bool,
@@ -26,6 +33,8 @@ pub(super) struct Evidence {
     pub(super) is_refused: bool,
     /// Whether DHT nodes answer, as far as is known.
     pub(super) dht_answers: bool,
+    /// Whether the DHT consists of this node alone.
+    pub(super) has_no_dht: bool,
     /// Why the DHT is unusable, if it is.
     pub(super) trouble: Option<DhtFault>,
     /// Whether another process uses the node's key.
@@ -41,6 +50,13 @@ const ACCENTS: &str = "; a letter like é can be one character or two, and each 
 
 /// One sentence for an error text.
 pub(super) fn explain_isolation(evidence: &Evidence) -> String {
+    match &evidence.machine.interfaces_fault {
+        Some(fault) => format!("{fault}; {}", main_cause(evidence)),
+        None => main_cause(evidence),
+    }
+}
+
+fn main_cause(evidence: &Evidence) -> String {
     if evidence.paused {
         return "the node is paused, and does not look for other members until it is resumed".into();
     }
@@ -66,11 +82,41 @@ pub(super) fn explain_isolation(evidence: &Evidence) -> String {
     if let Some(fault) = gateway::fault().filter(|_| evidence.search.records == 0) {
         return fault;
     }
-    match evidence.near {
+    let progress = match evidence.near {
         // Members on the local network are the most promising.
         Some(near) if near.seen > 0 => near.to_string(),
         Some(_) => format!("no member was seen on the local network; {}", why_not_by_dht(evidence)),
         None => why_not_by_dht(evidence),
+    };
+    if !has_reached_non_member(evidence) {
+        return progress;
+    }
+    match &evidence.clock {
+        Some(measured) if progress.contains(measured) => progress,
+        Some(measured) => format!("{progress}; {measured}"),
+        None => format!("{progress}; {}", why_no_member(evidence)),
+    }
+}
+
+/// Tags and proofs of membership depend on the time, so a member with another clock looks like a node of another topic.
+fn has_reached_non_member(evidence: &Evidence) -> bool {
+    let has_found_member = evidence.search.records > 0 || evidence.near.is_some_and(|near| near.seen > 0);
+    evidence.search.has_unanswered_join || evidence.has_seen_any_node && !has_found_member
+}
+
+fn why_no_member(evidence: &Evidence) -> String {
+    let unlisted = if evidence.is_managed { ", this key may not be on its access list" } else { "" };
+    format!(
+        "a dtt node was reached, but not on this topic: it may have another secret{unlisted}, or the clocks differ by more than 15 \
+         minutes (this machine's shows {})",
+        show_date(evidence.unix_seconds)
+    )
+}
+
+fn show_date(unix_seconds: u64) -> String {
+    match unix_seconds.try_into().map(OffsetDateTime::from_unix_timestamp) {
+        Ok(Ok(time)) => format!("{} {:02}:{:02} UTC", time.date(), time.hour(), time.minute()),
+        _ => format!("{unix_seconds} s since 1970"),
     }
 }
 
@@ -93,6 +139,9 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
         )
     } else if refused.total() > 0 {
         format!("values found: {}, but no valid record of this topic and minute", refused.total())
+    } else if evidence.has_no_dht {
+        "this node has no bootstrap nodes (option dht.bootstrap, or --no-internet), and no member from a ticket or an earlier run \
+         has answered".into()
     } else if let Some(ignored) = machine.ignored {
         format!(
             "no record of another member was found, and many DHT nodes ignore this machine, since its address {ignored} is in \
@@ -225,5 +274,27 @@ mod tests {
         }
         (evidence.machine.relay, evidence.machine.has_symmetric_nat) = (Relay::Off, true);
         assert!(explain_isolation(&evidence).contains("; this node is behind a symmetric NAT, so it needs a relay"));
+    }
+
+    #[test]
+    fn the_clock_is_named_if_a_node_was_within_reach() {
+        let alone =
+            Evidence { has_no_dht: true, dht_answers: true, unix_seconds: 1_798_725_720, ..Evidence::default() };
+        let why = explain_isolation(&alone);
+        assert!(!why.contains("clock") && !why.contains("DHT"), "{why}");
+        let mut seen = Evidence { has_seen_any_node: true, ..alone.clone() };
+        let dialed = Evidence { search: Summary { has_unanswered_join: true, ..Summary::default() }, ..alone };
+        for evidence in [&seen, &dialed] {
+            let why = explain_isolation(evidence);
+            assert!(why.ends_with("more than 15 minutes (this machine's shows 2026-12-31 14:02 UTC)"), "{why}");
+            let why = explain_isolation(&Evidence { clock: Some("it is late".into()), ..evidence.clone() });
+            assert!(why.ends_with("but it is late"), "{why}");
+        }
+        seen.near = Some(Near { seen: 1, not_reached: 1, not_answered: 0 });
+        assert!(!explain_isolation(&seen).contains("clock"), "its tag shows that the clocks agree");
+        assert_eq!(show_date(0), "1970-01-01 00:00 UTC");
+        for seconds in [1 << 60, u64::MAX] {
+            assert_eq!(show_date(seconds), format!("{seconds} s since 1970"));
+        }
     }
 }

@@ -26,6 +26,7 @@ struct Inner {
     dialed: HashMap<EndpointId, Outcome>,
     /// Members that were seen on the local network.
     near: HashMap<EndpointId, Outcome>,
+    has_unanswered_join: bool,
 }
 
 /// The outcome of the last dial of a node.
@@ -72,6 +73,11 @@ impl Search {
         }
     }
 
+    /// Notes that a peer has connected and has not answered the join, however it was found.
+    pub(super) fn join_unanswered(&self) {
+        self.lock().has_unanswered_join = true;
+    }
+
     /// Notes the outcome of dialing a member on the local network.
     pub(super) fn dialed_near(&self, peer: EndpointId, outcome: Outcome) {
         let near = &mut self.lock().near;
@@ -101,6 +107,7 @@ impl Search {
             dialed: inner.dialed.len(),
             not_reached: count(Outcome::NotReached),
             not_answered: count(Outcome::NotAnswered),
+            has_unanswered_join: inner.has_unanswered_join,
         }
     }
 
@@ -122,6 +129,7 @@ pub(crate) struct Summary {
     pub(crate) dialed: usize,
     pub(super) not_reached: usize,
     pub(super) not_answered: usize,
+    pub(super) has_unanswered_join: bool,
 }
 
 impl Summary {

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     base::{
+        clock::unix_seconds,
         error::{Error, Result},
         task,
         time::{Instant, sleep, timeout},
@@ -141,6 +142,10 @@ impl Discovery {
                 return;
             }
             asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
+            if !asked.discovery.membership.has_neighbors() {
+                tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer has connected, but does not answer the join");
+                asked.discovery.search.join_unanswered();
+            }
             // Such a peer is slow or has refused the join. Another handshake would only add to its work.
             let is_alive = !asked.discovery.context.keys.has_foreign_peers()
                 && connector.peers().acknowledged(&peer) > acknowledged;
@@ -196,9 +201,15 @@ impl Discovery {
         let stats = self.counters.snapshot();
         let clock = if stats.joined == 0 { self.clock_skew.describe_skew() } else { None };
         let bootstrap = context.config.dht_config().bootstrap().as_deref();
+        // A DHT server knows itself.
+        let has_no_dht = bootstrap.is_some_and(<[String]>::is_empty) && context.dht.nodes(2).await.len() < 2;
         let why = explain_isolation(&Evidence {
             stats,
             clock,
+            has_no_dht,
+            unix_seconds: unix_seconds(),
+            has_seen_any_node: context.nearby.as_ref().is_some_and(|nearby| nearby.has_seen_any_node()),
+            is_managed: self.redial_policy().is_some(),
             search: self.search.summary(),
             near: context.nearby.as_ref().map(|_| self.search.near()),
             machine: Machine::now(context.addresses.as_ref(), bootstrap, context.dht.outside(), fault).await,

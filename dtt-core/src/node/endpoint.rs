@@ -8,7 +8,7 @@ use std::{
 use iroh::{
     Endpoint, RelayMode, SecretKey,
     address_lookup::{PkarrPublisher, PkarrResolver},
-    endpoint::{PortmapperConfig, Side, presets},
+    endpoint::{BindError, PortmapperConfig, Side, presets},
 };
 
 use super::{
@@ -58,10 +58,21 @@ pub(crate) async fn bind(
     for address in addresses {
         until_free(*address).await;
     }
-    platform::bind_to(builder, addresses)?
-        .bind()
-        .await
-        .map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
+    if let Some(fault) = platform::interfaces_fault() {
+        tracing::warn!(target: "dtt::node", "{fault}");
+    }
+    platform::bind_to(builder, addresses)?.bind().await.map_err(|error| bind_error(config, &error))
+}
+
+fn bind_error(config: &NodeConfig, error: &BindError) -> Error {
+    let asked: Vec<_> = config.bind_addresses().iter().map(SocketAddr::to_string).collect();
+    let reason = match error {
+        BindError::Sockets { source, .. } if !asked.is_empty() => {
+            format!("UDP {} (option bind_addresses): {source}", asked.join(" and "))
+        }
+        _ => format!("{error:#}"),
+    };
+    Error::Bind { what: "the endpoint", reason }
 }
 
 /// A closed endpoint with this key. iroh makes none without a socket, so this one has a free port of 127.0.0.1.
@@ -76,7 +87,7 @@ pub(super) fn closed_endpoint(key: &SecretKey) -> Endpoint {
         let endpoint = runtime.block_on(async {
             let endpoint = builder.bind().await?;
             endpoint.close().await;
-            Ok::<_, iroh::endpoint::BindError>(endpoint)
+            Ok::<_, BindError>(endpoint)
         });
         endpoint.map_err(std::io::Error::other)
     };

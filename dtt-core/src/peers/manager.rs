@@ -405,14 +405,14 @@ impl Peers {
                 true
             }
             Ok(Err(error)) => {
-                tracing::debug!(target: "dtt::node", %error, "a dial failed");
+                tracing::info!(target: "dtt::node", %error, peer = %peer.fmt_short(), "a dial failed");
                 if route == DialRoute::Addresses {
                     self.with(&peer, Entry::dial_failed);
                 }
                 false
             }
             Err(_) => {
-                tracing::debug!(target: "dtt::node", ?route, "a dial timed out");
+                tracing::info!(target: "dtt::node", ?route, peer = %peer.fmt_short(), "a dial timed out");
                 false
             }
         }
