@@ -99,7 +99,7 @@ def test_wrong_use_says_what_is_wrong(tmp_path: Path) -> None:
         (["id", "--topic", ""], 2, "argument --topic: the name is empty"),
         (["chat"], 2, "NAME or --ticket-file is needed"),
         (["chat", TICKET[:-1]], 2, "argument NAME: ticket: "),
-        (["chat", json.dumps({"ticket": TICKET})], 2, "argument NAME: ticket: "),
+        (["chat", json.dumps({"ticket": TICKET[:-1]})], 2, "argument NAME: ticket: "),
         (["ticket", "Book", "club"], 2, "unrecognized arguments: club; a name with spaces needs quotes"),
         (["chat", TICKET, "--secret-file", str(short)], 2, "--secret-file: a ticket needs no secret"),
         (["peek", "--ticket-file", str(short)], 2, f"--ticket-file {short}: ticket: it does not begin with"),
@@ -110,7 +110,7 @@ def test_wrong_use_says_what_is_wrong(tmp_path: Path) -> None:
         (["chat", "x", "--save-to", str(none)], 2, f"--save-to {none}: there is no such folder"),
         (["chat", "x", "--wait", "soon"], 2, "argument --wait: "),
         (["chat", "x", "--wait", "-1"], 2, "argument --wait: "),
-        (["chat", "x", "--wait", "1m"], 2, "argument --wait: a number of seconds is needed, or a time as 30s or 5min"),
+        (["chat", "x", "--wait", "1M"], 2, "argument --wait: a number of seconds is needed, or a time as 30s or 5min"),
         (["testnet", "--port", "0"], 2, "port: 0 is given, 1 to 65535 are possible"),
         (["testnet", "--port", "70000"], 2, "port: 70000 is given, 1 to 65535 are possible"),
         (["id", "--topic", os.fsdecode(b"\xff")], 2, "name: the text has a lone surrogate"),
@@ -457,7 +457,8 @@ def test_chat_in_a_terminal(testnet: dtt.Testnet, secret_file: Path, tmp_path: P
     assert "ann: /send '" in shown
     assert "ann: /send /" not in shown
     assert ann.end("\x03") == 0
-    bob.wait_for("* lost")
+    bob.wait_for("* ann (")
+    bob.wait_for(") left")
     bob.wait_for("alone: the last neighbor left", redraw=True)
     assert bob.end("\x04") == 0
     cid = Terminal(["chat", "--ticket-file", str(ticket), *options, "--nick", "cid"])

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from conftest import PATIENCE, eventually
 from holders import is_held, one_way
+from test_cli import dtt_command
 from test_cli_scripts import PATIENT, Shell, announced, contents
 
 import dtt
@@ -194,3 +195,13 @@ def test_a_running_subscriber_stores_its_cursor_in_the_log(shell: Shell, tmp_pat
     log.unlink()
     fill(shell, moved, [b"3"])
     assert shell.run("sub", "--log", moved, "--resume", "--count", "1") == (0, b"3\n", "")
+
+
+def test_a_log_without_messages_passes_with_its_access_list_or_on_request(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    log = tmp_path / "messages"
+    with blocking.Node(testnet.node_config(secret_key=dtt.SecretKey.generate())) as node:
+        ticket, other = dtt.Ticket.managed(node.id), dtt.Ticket.managed(node.id)
+        node.join(ticket, log=log).grant([dtt.SecretKey.generate().id], "writer")
+    for topic, flag, code in (ticket, "--damage-only", 0), (other, "--damage-only", 1), (other, "--allow-empty", 0):
+        done = dtt_command("log", "check", str(topic), "--log", str(log), flag)
+        assert done.returncode == code, done.stderr

@@ -79,7 +79,8 @@ def test_a_long_list_is_checked_whole_before_any_change(shell: Shell, tmp_path: 
 
 
 def test_accept_waits_for_an_owner_that_comes_late(shell: Shell, tmp_path: Path) -> None:
-    assert cli.parser().parse_args("invite --ticket-file t --role reader --expires 2d".split()).expires == 172_800
+    line = "invite --key-file k --ticket-file t --role reader --expires 2d"
+    assert cli.parser().parse_args(line.split()).expires == 172_800
     config = shell.testnet.node_config(secret_key=dtt.SecretKey.generate())
     member = shell.stack.enter_context(blocking.Node(shell.testnet.node_config(secret_key=dtt.SecretKey.generate())))
     with blocking.Node(config) as owner:

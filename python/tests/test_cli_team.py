@@ -199,4 +199,4 @@ def test_a_removal_holds_for_every_command_of_the_user(shell: Shell, tmp_path: P
     # Neither key has ever met a member.
     assert run("member", "pub", "-m", "hello").returncode == 0
     refused = run("lost", "pub", "-m", "hello")
-    assert (refused.returncode, "removed" in refused.stderr) == (cli.REFUSED, True), refused
+    assert (refused.returncode, refused.stderr.count("removed")) == (cli.REFUSED, 1), refused

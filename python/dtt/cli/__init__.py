@@ -6,12 +6,13 @@ import argparse
 import asyncio
 import json
 import os
+import re
 import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
 import dtt
-from dtt.cli import _arguments, _ids, _old, _options, _system, _warnings
+from dtt.cli import _arguments, _diagnostics, _ids, _old, _options, _system, _warnings
 from dtt.cli._streams import prepare as prepare_streams
 
 #: The exit code after Ctrl-C, as in shells.
@@ -54,56 +55,50 @@ def exit_code(error: Exception) -> int:
 
 def parser() -> argparse.ArgumentParser:
     """The command line."""
-    main = _options.Parser(prog="dtt", description="Programs find each other by a name and a secret, and talk.")
+    main = _options.Parser(prog="dtt", usage="dtt COMMAND [OPTION ...]")
     main.add_argument("--version", action="version", version=f"dtt {dtt.__version__}")
-    commands = main.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    commands = main.add_subparsers(dest="command", required=True, metavar="COMMAND", prog="dtt")
 
-    chat = _options.command(commands, "chat", "a terminal chat with everyone on a topic", CHAT, CHAT_EXAMPLE)
+    chat = _options.command(commands, "chat", CHAT, CHAT_EXAMPLE)
     _options.add_topic(chat)
-    chat.add_argument("--nick", help="how others see you (default: the beginning of your id)")
+    chat.add_argument("--nick", help="your display name (default: the beginning of your id)")
     _options.add_network(chat, relay=True)
     _options.add_key(chat)
     chat.add_argument(
         "--history",
         metavar="COUNT",
         type=int,
-        help="how many of the last messages are shown that were sent before you came "
-        f"(default: delivery.history in $DTT_CONFIG, or {_options.HISTORY})",
+        help=f"how many earlier messages to show (default: delivery.history in $DTT_CONFIG, or {_options.HISTORY})",
     )
     chat.add_argument(
         "--log",
         metavar="FILE",
         type=_options.file,
-        help="where the chat's messages are kept, so that the next chat has them (default: a log for each topic in "
-        "this user's state folder)",
+        help="the chat's log (default: one for each topic, in the state folder)",
     )
     chat.add_argument("--no-log", dest="log", action="store_const", const="", help="do not keep messages on disk")
     chat.add_argument(
-        "--save-to", metavar="FOLDER", type=_options.file, help="where files of others are saved (default: nowhere)"
+        "--save-to", metavar="FOLDER", type=_options.file, help="where to save received files (default: nowhere)"
     )
-    chat.add_argument("--json", action="store_true", help="events as lines of JSON; lines of the input are sent")
+    chat.add_argument("--json", action="store_true", help="print events as lines of JSON")
     chat.add_argument(
         "--wait",
         metavar="SECONDS",
         type=_options.wait,
         default=60.0,
-        help="how long a line of the input waits until someone is there to hear it (default: 60)",
+        help="how long a piped line waits for another member (default: 60)",
     )
     chat.set_defaults(run=run_chat)
 
     _arguments.add_commands(commands)
 
-    ticket = _options.command(
-        commands, "ticket", "a new ticket, which lets others into a topic", TICKET, TICKET_EXAMPLE
-    )
-    ticket.add_argument("name", metavar="NAME", type=_options.name, nargs="?", help="a name for people to see")
+    ticket = _options.command(commands, "ticket", TICKET, TICKET_EXAMPLE)
+    ticket.add_argument("name", metavar="NAME", type=_options.name, nargs="?", help="the topic's name")
     _options.add_secret(ticket)
-    ticket.add_argument("--json", action="store_true", help="as JSON")
+    ticket.add_argument("--json", action="store_true", help="print JSON")
     ticket.set_defaults(run=run_ticket)
 
-    testnet = _options.command(
-        commands, "testnet", "a DHT on this machine, for trying things, until Ctrl-C", TESTNET, TESTNET_EXAMPLE
-    )
+    testnet = _options.command(commands, "testnet", TESTNET, TESTNET_EXAMPLE)
     testnet.add_argument("nodes", metavar="NODES", type=int, nargs="?", default=16, help="2 to 256 (default: 16)")
     testnet.add_argument(
         "--port",
@@ -114,63 +109,55 @@ def parser() -> argparse.ArgumentParser:
     testnet.add_argument("--json", action="store_true", help="the bootstrap list as JSON")
     testnet.set_defaults(run=run_testnet)
 
-    peek = _options.command(commands, "peek", "what the slots of a topic hold right now", PEEK, PEEK_EXAMPLE)
+    peek = _options.command(commands, "peek", PEEK, PEEK_EXAMPLE)
     _options.add_topic(peek)
     _options.add_network(peek, relay=False)
-    peek.add_argument("--json", action="store_true", help="as JSON")
+    peek.add_argument("--json", action="store_true", help="print JSON")
     peek.set_defaults(run=run_peek)
 
-    ids = _options.command(commands, "id", "a node's id, and the key file that it is made of", ID, ID_EXAMPLE)
+    ids = _options.command(commands, "id", ID, ID_EXAMPLE)
     _options.add_key(ids)
     shown = ids.add_mutually_exclusive_group()
-    shown.add_argument("--checksum", action="store_true", help="with a checksum, so that a typing error is noticed")
+    shown.add_argument("--checksum", action="store_true", help="append a checksum that detects typos")
     shown.add_argument(
-        "--topic", metavar="NAME", type=_options.name, help="show the id of this topic of version 1 instead"
+        "--topic", metavar="NAME", type=_options.name, help="print the id of this topic in protocol version 1"
     )
-    ids.add_argument("--json", action="store_true", help="as JSON")
+    ids.add_argument("--json", action="store_true", help="print JSON")
     ids.set_defaults(run=run_id)
     return main
 
 
 CHAT = """\
-Talks with everyone who joins a topic of the same name with the same secret, or with the same ticket. It sends what you type,
-"/send PATH" sends a file, and "/who" lists the members. Ctrl-D, Ctrl-C or SIGTERM ends it, and it tells its neighbors. The next
-chat on the topic begins with the last lines, also those that others wrote meanwhile.
+Chat with the members of a topic, starting with its last messages. "/send PATH" sends a file, "/who" lists the members, and
+Ctrl-D quits.
 
-If the input is a file or a pipe, or with --json, each line waits until someone is there to hear it. If nobody comes within
---wait, the command does not send the line and ends with code 3. At a terminal no line waits, and the chat tells you that
-nobody hears you."""
-CHAT_EXAMPLE = """\
-  dtt chat my-topic --secret-file secret
-  dtt chat --ticket-file ticket --save-to Downloads
-  echo "the build is done" | dtt chat my-topic --secret-file secret --wait 30"""
+With piped input or --json, each line waits for another member. If none comes within --wait, the exit code is 3."""
+CHAT_EXAMPLE = "dtt chat --ticket-file ticket --nick ann"
 TICKET = """\
-Prints a ticket of a new topic. Whoever has the ticket can join, and nobody else can: it is a secret. With --secret-file it is the
-ticket of the topic with this name and secret."""
-TICKET_EXAMPLE = """\
-  dtt ticket "Book club"
-  dtt ticket my-topic --secret-file secret"""
+Print the ticket of a new topic. Keep it secret: whoever has it can join. With --secret-file, print the ticket of the topic with
+that name and secret."""
+TICKET_EXAMPLE = 'dtt ticket "Book club"'
 TESTNET = """\
-Runs a DHT on 127.0.0.1 until Ctrl-C or SIGTERM. The first line of the output is its bootstrap list, for --bootstrap and
-$DTT_BOOTSTRAP. With --port the first node's address is known beforehand, and is enough as a list."""
-TESTNET_EXAMPLE = """\
-  dtt testnet --port 7000
-  DTT_BOOTSTRAP=127.0.0.1:7000 dtt chat my-topic        # in two other terminals"""
-PEEK = """\
-Reads the records that the DHT holds for a topic now, without joining it."""
-PEEK_EXAMPLE = """\
-  dtt peek my-topic --secret-file secret"""
-ID = """\
-Shows the id that a node has with a key file, which is made if it is not there. Without a file the id is of a new key that is
-kept nowhere. With --topic it is the id that a topic of protocol version 1 has, for programs that speak that version."""
-ID_EXAMPLE = """\
-  dtt id --key-file node.key
-  dtt id --topic my-topic"""
+Run a DHT on 127.0.0.1 until Ctrl-C or SIGTERM. The first line of the output is the list for --bootstrap or $DTT_BOOTSTRAP. With
+--port, 127.0.0.1:PORT is enough."""
+TESTNET_EXAMPLE = "dtt testnet --port 7000"
+PEEK = "Print a topic's records in the DHT, without joining the topic."
+PEEK_EXAMPLE = "dtt peek --ticket-file ticket"
+ID = "Print the id of the key in --key-file. Without that option, print the id of a new key that is not saved."
+ID_EXAMPLE = "dtt id --key-file node.key"
+
+
+def _command_first(arguments: Sequence[str]) -> list[str]:
+    """People also write ``-v`` before the command."""
+    for place, argument in enumerate(arguments):
+        if re.fullmatch("-v+|--verbose", argument) is None:
+            return [argument, *arguments[:place], *arguments[place + 1 :]]
+    return list(arguments)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the command and returns its exit code: 0, 1 for an error, 2 for wrong use, or one of those above."""
-    arguments = sys.argv[1:] if arguments is None else arguments
+    arguments = _command_first(sys.argv[1:] if arguments is None else arguments)
     # A closed stream must not pass for an empty message, or swallow messages.
     prepare_streams(closed_is_error=next(iter(arguments), "") in ("pub", "sub", "request", "set", "get"))
     commands = parser()
@@ -180,7 +167,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         commands.error(f"unrecognized arguments: {' '.join(others)}{hint}")
     run: Callable[[argparse.Namespace], Any] = options.run
     try:
-        with _warnings.explaining(options):
+        with _diagnostics.printing(getattr(options, "verbose", 0)), _warnings.explaining(options):
             return int(run(options) or 0)
     except KeyboardInterrupt:
         return INTERRUPTED

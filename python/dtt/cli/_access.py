@@ -149,7 +149,10 @@ def _keys(options: argparse.Namespace) -> dict[dtt.NodeId, str]:
     files = [options.ids_file, options.ticket_file, options.key_file, options.config]
     if files.count(_system.STDIN) + options.ids.count("-") > 1:
         raise dtt.InvalidArgumentError("the standard input is named twice, but can be read only once")
-    return _ids.listed(options.ids, options.ids_file, may_be_empty=bool(getattr(options, "names", None)))
+    if options.command == "grant":
+        # The list of one topic must not admit its removed keys to another one.
+        return _ids.listed(options.ids, options.ids_file, skipped_roles=("owner", "removed"))
+    return _ids.listed(options.ids, options.ids_file, may_be_empty=bool(options.names))
 
 
 def _raise_role(host: Host, invitation: dtt.Ticket, time_left: Callable[[], float | None], console: Console) -> None:

@@ -37,6 +37,7 @@ from dtt.cli import (
 )
 from dtt.cli._history import ChatEvent, Skipped
 from dtt.cli._peek import printable
+from dtt.cli._roster import announcing, who
 
 #: The most bytes of a nick in the list of members.
 NICK_BYTES = 64
@@ -93,8 +94,12 @@ async def _chat(options: argparse.Namespace) -> int:
     async with contextlib.AsyncExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
         await stack.enter_async_context(node)
+        # The line as others see it.
+        nick = printable(options.nick or node.id.short())
+        # The nick in a line may be longer than that in the list of members.
+        listed = nick.encode()[:NICK_BYTES].decode(errors="ignore")
         topic, log = await _chat_log.join(
-            node, name, secret, options.history, options.log, _options.access_dir(options, name)
+            node, name, secret, options.history, options.log, _options.access_dir(options, name), listed
         )
         await stack.enter_async_context(topic)
         stack.enter_context(holder.serving())
@@ -104,11 +109,6 @@ async def _chat(options: argparse.Namespace) -> int:
         holder.offer(node, [_health.Served(_session.label(name), topic, log)])
         earlier = _options.HISTORY if options.history is None else options.history
         events = _history.events(node.id, topic, earlier, started)
-        # The line as others see it.
-        nick = printable(options.nick or node.id.short())
-        if topic.protocol != "v1":
-            # The nick in a line may be longer than that in the list of members.
-            await topic.set_nick(nick.encode()[:NICK_BYTES].decode(errors="ignore"))
         all_sent = True
         try:
             if options.json:
@@ -117,12 +117,11 @@ async def _chat(options: argparse.Namespace) -> int:
                 await _talk(node, topic, events, nick, folder, is_offline=options.no_internet)
             else:
                 # A person at a terminal sees whether somebody is there. A pipe does not, and would lose its lines.
-                all_sent = await _talk_lines(
-                    topic, events, nick, _Plain(node, nick, folder), None if sys.stdin.isatty() else options.wait
-                )
+                wait = None if sys.stdin.isatty() else options.wait
+                with announcing(topic, lambda line: print(line, flush=True)):
+                    all_sent = await _talk_lines(topic, events, nick, _Plain(node, nick, folder), wait)
         except _Unheard as error:
-            why = "nobody was found without the internet" if options.no_internet else error
-            print(f"dtt: not sent, since nobody was there to hear it: {why}", file=sys.stderr)
+            print(f"dtt: not sent, since nobody was there to hear it: {error}", file=sys.stderr)
             return NOBODY
     return 0 if all_sent else 1
 
@@ -189,7 +188,7 @@ async def _talk(
     session: PromptSession[str] = PromptSession(
         f"{nick}> ", bottom_toolbar=bar, refresh_interval=0.5, erase_when_done=True, input=keys
     )
-    with patch_stdout():
+    with patch_stdout(), announcing(topic, lambda line: show(("ansibrightblack", line))):
         listening = asyncio.create_task(
             _listen(node, events, lambda event: _show(event, folder, show), lambda by: show(("", _FOUND[by])))
         )
@@ -219,11 +218,7 @@ def _show(event: ChatEvent, folder: Path | None, show: Callable[..., None]) -> N
             # Further lines are indented, so that nobody can write a line that looks like somebody else's.
             text = said.text.replace("\n", "\n    ") if said.file is None else _about_file(said, folder)
             earlier = ("ansibrightblack", f"[{_time(event)}] " if event.replayed else "")
-            show(earlier, ("ansigreen", f"{_who(said.nick, event.author)}: "), ("", text))
-        case dtt.NeighborUp(peer=peer):
-            show(("ansibrightblack", f"* met {peer.short()}"))
-        case dtt.NeighborDown(peer=peer):
-            show(("ansibrightblack", f"* lost {peer.short()}"))
+            show(earlier, ("ansigreen", f"{who(said.nick, event.author)}: "), ("", text))
         case dtt.Missed(author=author, count=count):
             show(
                 (
@@ -247,20 +242,14 @@ def show_plain(event: ChatEvent, folder: Path | None) -> None:
     _show(event, folder, lambda *parts: print("".join(text for _, text in parts), flush=True))
 
 
-def _who(nick: str, author: dtt.NodeId | None) -> str:
-    """Anyone can take any nick, so the id stands beside it."""
-    if author is None or nick == author.short():
-        return nick
-    return f"{nick} ({author.short()})"
-
-
 def _time(event: dtt.Received) -> str:
     return "earlier" if event.sent_at is None else f"earlier, {event.sent_at.astimezone():%H:%M}"
 
 
 def _about_file(said: _messages.Said, folder: Path | None) -> str:
     path, problem = _messages.save(said, folder)
-    return f"sends {said.file} ({len(said.data):,} bytes), {f'not saved: {problem}' if path is None else f'saved as {path}'}"
+    size = "1 byte" if len(said.data) == 1 else f"{len(said.data):,} bytes"
+    return f"sends {said.file} ({size}), {f'not saved: {problem}' if path is None else f'saved as {path}'}"
 
 
 #: How the first neighbor was found, by the names of ``dtt.FirstNeighbors``.
@@ -288,7 +277,7 @@ async def _listen(
                 found(by)
 
 
-#: On a private topic, a member that comes soon gets the line, too.
+#: With protocol version 2, a member that comes soon gets the line, too.
 NOBODY_HEARS = "* nobody else is there yet"
 
 

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 
 import dtt
-from dtt.cli import _streams, _system
+from dtt.cli import _files, _options, _streams, _system
 from dtt.cli._peek import printable
 
 _READ = 1 << 16
@@ -50,7 +50,13 @@ def up_to(options: argparse.Namespace, limit: int) -> bytes:
 def lines(limit: int) -> Iterator[list[bytes]]:
     """The lines of the input without their line feeds, as many at a time as have come."""
     read, rest = _system.reader(sys.stdin.fileno()), b""
+    beginning = b""
     while data := read(_READ):
+        # A pipe may bring the first bytes one by one.
+        if len(beginning) < 2:
+            beginning += data[:2]
+            if _files.encoding(beginning)[0].startswith("utf-16"):
+                _options.tell("--lines: the input is UTF-16, so its lines arrive garbled; convert it to UTF-8")
         *complete, rest = (rest + data).split(b"\n")
         fit = next((place for place, line in enumerate(complete) if len(line) > limit), len(complete))
         yield complete[:fit]
@@ -71,7 +77,7 @@ def fitting(what: str, content: bytes, limit: int, limit_of: str = _MAX_PAYLOAD)
 def write(content: bytes) -> None:
     """Writes bytes as they are. Only a terminal gets text without the characters that could control it."""
     if sys.stdout.isatty():
-        text = printable(content.decode(errors="replace").replace("\r\n", "\n"), keep="\n\t")
+        text = printable(_files.displayed(content), keep="\n\t")
         print(text, end="" if text.endswith("\n") else "\n", flush=True)
         return
     _streams.write_all(sys.stdout.fileno(), content)

@@ -35,6 +35,16 @@ def text(content: bytes) -> str | None:
     return decoded.replace("\r\n", "\n").replace("\r", "\n").rstrip("\n")
 
 
+def displayed(content: bytes) -> str:
+    """Any bytes as text, without the byte order mark and the line ends of Windows."""
+    name, mark = encoding(content)
+    try:
+        decoded = content[mark:].decode(name)
+    except UnicodeDecodeError:
+        decoded = content.decode(errors="replace")
+    return decoded.replace("\r\n", "\n")
+
+
 def hidden(text: str) -> str | None:
     """The invisible characters in a text. A name with them is the name of another topic."""
     if text != text.strip() or re.search(r"[^\S\n]\n", text):

@@ -20,6 +20,7 @@ DAMAGED = "a part of the log is damaged or lost"
 VALUES_FULL = "the table of values is full (values.size)"
 KEY_IN_USE = "another node uses this key"
 UNSIGNED = "unsigned messages of members are refused (unsigned_messages)"
+NO_ADDRESS = "this node has no address at which members can reach it"
 STORES_NOTHING = "the option delivery.publish_only is set, so nothing is stored"
 
 #: The most that one value counts toward ``values.size``: its content, its key, the rest of its record, and its index.
@@ -81,7 +82,12 @@ def check(served: Served, node: BaseNode) -> Health:
         trouble += [VALUES_FULL] if _declines_values(stats, node.config.topics.values.size) else []
         trouble += [UNSIGNED] if stats.messages_refused.unsigned else []
         trouble += [KEY_IN_USE] if _is_key_in_use(served.topic) else []
+        trouble += [NO_ADDRESS] if _lacks_address(node) else []
     return Health(served.name, role, stats.neighbors, stats.stored_bytes, stats.stored_oldest, stats.missed, trouble)
+
+
+def _lacks_address(node: BaseNode) -> bool:
+    return node.address == dtt.NodeAddr(node.id)
 
 
 def _declines_values(stats: dtt.TopicStats, size: int) -> bool:

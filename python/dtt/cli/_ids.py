@@ -5,13 +5,16 @@ from __future__ import annotations
 import hashlib
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 import dtt
 from dtt.cli import _files, _options, _system
 
 #: How many characters of a wrong id an error shows.
 SHOWN = 80
+
+#: A line of ``dtt list``. The name after the role may be any text, even another id.
+_LISTED = re.compile(r"\s*(?P<id>[^\s#]+)\s+(?P<role>owner|admin|writer|reader|removed)(\s.*)?")
 
 
 def with_checksum(key: dtt.NodeId) -> str:
@@ -44,17 +47,24 @@ def named(option: str, text: str) -> dtt.NodeId:
         raise dtt.InvalidArgumentError(f"{option}: {error}") from None
 
 
-def listed(arguments: list[str], path: str | None, may_be_empty: bool = False) -> dict[dtt.NodeId, str]:
+def listed(
+    arguments: list[str], path: str | None, may_be_empty: bool = False, skipped_roles: tuple[str, ...] = ()
+) -> dict[dtt.NodeId, str]:
     """The ids of the arguments and of a file, each with where it stands. The argument ``-`` is the standard input."""
     found: dict[dtt.NodeId, str] = {}
-    for where, word in _words(arguments, path):
-        found.setdefault(named(where, word), where)
+    for where, line in _lines(arguments, path):
+        row = _row(line)
+        if row.get("role") in skipped_roles:
+            _options.tell(f"{where} is skipped, since that key is listed as {row['role']}")
+            continue
+        for word in _words(str(row.get("id", line))):
+            found.setdefault(named(where, word), where)
     if not found and not may_be_empty:
         raise dtt.InvalidArgumentError("ID: none is given, at least 1 is needed, as an argument or in --ids-file")
     return found
 
 
-def _words(arguments: list[str], path: str | None) -> Iterator[tuple[str, str]]:
+def _lines(arguments: list[str], path: str | None) -> Iterator[tuple[str, str]]:
     for number, argument in enumerate(arguments, 1):
         if argument == "-":
             yield from _split("the standard input", _options.file_text("ID", _system.STDIN), has_lines=True)
@@ -66,10 +76,18 @@ def _words(arguments: list[str], path: str | None) -> Iterator[tuple[str, str]]:
 
 def _split(source: str, text: str, has_lines: bool) -> Iterator[tuple[str, str]]:
     for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
-        # Old Windows programs end a text with Ctrl-Z.
-        for word in re.split(r"[\s,;\x1a]+", _visible(line).partition("#")[0]):
-            if word.strip(_options.AROUND):
-                yield f"{source}, line {number}" if has_lines else source, word
+        yield f"{source}, line {number}" if has_lines else source, _visible(line)
+
+
+def _row(line: str) -> Mapping[str, object]:
+    """The fields of a line of ``dtt list``, or of a command with ``--json``."""
+    found = _LISTED.fullmatch(line)
+    return _options.json_fields(line) if found is None else found.groupdict()
+
+
+def _words(line: str) -> list[str]:
+    # Old Windows programs end a text with Ctrl-Z.
+    return [word for word in re.split(r"[\s,;\x1a]+", line.partition("#")[0]) if word.strip(_options.AROUND)]
 
 
 def _visible(text: str) -> str:

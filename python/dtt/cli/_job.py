@@ -23,11 +23,6 @@ T = TypeVar("T")
 #: The modules that define jobs.
 MODULES = ("_access", "_members", "_pub", "_request", "_values")
 
-NOBODY_OFFLINE = (
-    "no member was found; with --no-internet, only members on the local network, in the ticket and from earlier runs "
-    "can be found"
-)
-
 
 def _never() -> bool:
     return False
@@ -44,8 +39,6 @@ class Host:
     node: BaseNode
     topic: blocking.Topic
     log: str | os.PathLike[str] | None = None
-    is_offline: bool = False
-    """Whether the node was started with ``--no-internet``."""
     stays: bool = False
     """Whether the node keeps running after the job."""
     echo: Echo | None = None
@@ -74,9 +67,16 @@ class Host:
 
     def nobody(self, error: dtt.TimeoutError) -> Failed:
         """The failure for a wait for a neighbor that has timed out."""
-        # Without the internet, the node's DHT consists of the node itself, so what the engine says of it would mislead.
-        why = NOBODY_OFFLINE if self.is_offline and "DHT" in str(error) else error
-        return Failed(NOBODY, f"nobody is there (--wait): {why}")
+        return Failed(NOBODY, f"nobody is there (--wait): {error}")
+
+
+def why_alone(topic: blocking.Topic) -> str:
+    """The end of an error's text: the engine's reason why the topic has no neighbor, or nothing if it has one."""
+    try:
+        topic.joined(0)
+    except dtt.TimeoutError as error:
+        return f": {str(error).partition(': ')[2]}"
+    return ""
 
 
 class Turns(Protocol):

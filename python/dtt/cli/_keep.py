@@ -37,7 +37,12 @@ def run(options: argparse.Namespace) -> int:
     config = _config(options, folder)
     with contextlib.ExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
-        node = stack.enter_context(blocking.Node(config))
+        try:
+            node = stack.enter_context(blocking.Node(config))
+        except dtt.BindError as error:
+            if options.port is None:
+                raise
+            raise dtt.BindError(f"--port {options.port}: {error}") from None
         stack.enter_context(holder.serving())
         # `dtt status --dir` looks here, also if `log.path` is elsewhere.
         holder.claim(Subject.of_log(folder / LOG))

@@ -58,7 +58,8 @@ def run(options: argparse.Namespace) -> int:
             _export(topic, check)
         else:
             _print(found := check(), options.json)
-            _judge(found._replace(missing=found.damaged) if options.damage_only else found)
+            judged = found._replace(missing=found.damaged) if options.damage_only else found
+            _judge(judged, may_be_empty=options.allow_empty or _has_access_list(topic))
     return 0
 
 
@@ -75,7 +76,7 @@ def _export(topic: blocking.Topic, check: Callable[[], LogCheck]) -> None:
         _content.write_json(_content.value_as_json(value))
     # Only the check tells a loss from what the log has trimmed, and knows of values that cannot be read.
     if has_gap or values or not has_message:
-        _judge(check())
+        _judge(check(), may_be_empty=_has_access_list(topic))
 
 
 def _print(found: LogCheck, as_json: bool) -> None:
@@ -86,11 +87,17 @@ def _print(found: LogCheck, as_json: bool) -> None:
         print(f"messages: {found.messages}, bytes: {found.bytes}, missing: {found.missing}{values}", flush=True)
 
 
-def _judge(found: LogCheck) -> None:
+def _has_access_list(topic: blocking.Topic) -> bool:
+    with contextlib.suppress(dtt.InvalidArgumentError):
+        return not topic._native.lacks_access_list() and topic.access().version > 0
+    return False
+
+
+def _judge(found: LogCheck, may_be_empty: bool) -> None:
     if found.missing or found.problems:
         lost = [f"messages are missing from the log: {found.missing}"] if found.missing else []
         raise Failed(MISSING, "; ".join([*found.problems, *lost]))
-    if not found.messages and not found.trimmed and not found.values:
+    if not (may_be_empty or found.messages or found.trimmed or found.values):
         # A wrong ticket must not pass for a good backup.
         raise Failed(1, "the log has no message of this topic")
 
@@ -150,10 +157,11 @@ def _opened(
 
 @contextlib.contextmanager
 def _without_warnings() -> Generator[None, None, None]:
-    """The engine's warnings would name the temporary copy. The check reports the same."""
+    """The engine's warnings would name the temporary copy. The check reports the same. ``-v`` shows them."""
     logger = logging.getLogger("dtt")
     level = logger.level
-    logger.setLevel(logging.ERROR)
+    if not logger.isEnabledFor(logging.INFO):
+        logger.setLevel(logging.ERROR)
     try:
         yield
     finally:

@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import dataclasses
 import ipaddress
+import json
 import os
 import re
 import sys
@@ -16,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import dtt
 from dtt import _dtt
 from dtt._checks import seconds
-from dtt.cli import _files, _offline, _state, _system
+from dtt.cli import _files, _help, _offline, _state, _system
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -39,6 +40,15 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         super().error(_files.without_tickets(message))
+
+    def format_help(self) -> str:
+        return _help.overview() if self.prog == "dtt" else super().format_help()
+
+    def _parse_optional(self, arg_string: str) -> Any:
+        """A text with a space is no option, but argparse would take ``-m "-very cold"`` for ``-v``."""
+        if arg_string.startswith("-v") and " " in arg_string:
+            return None
+        return super()._parse_optional(arg_string)
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
         if self.get_default("word") is not None:
@@ -67,25 +77,50 @@ class Parser(argparse.ArgumentParser):
         return options, [one for one in others if one.startswith("-")]
 
 
-def command(commands: Any, name: str, help: str, description: str, example: str) -> argparse.ArgumentParser:
+def command(commands: Any, name: str, description: str, example: str, help: str = "") -> argparse.ArgumentParser:
     """A command, whose help has a description and an example."""
     made: argparse.ArgumentParser = commands.add_parser(
         name,
-        help=help,
+        help=help or _help.SUMMARIES[name],
         description=description,
-        epilog=f"example:\n{example}",
-        formatter_class=argparse.RawDescriptionHelpFormatter,
+        epilog=_help.EXAMPLE + example,
+        formatter_class=_help.Formatter,
+        add_help=False,
         # With shortened options, --secret would mean --secret-file, and the error would show the secret.
         allow_abbrev=False,
     )
+    # A command's own options come before these sections.
+    for title in "topic", "node":
+        made.add_argument_group(title)
+    general = made.add_argument_group("general")
+    general.add_argument(
+        "-v",
+        "--verbose",
+        action="count",
+        # A default of `dtt log check` would replace the count of `dtt log -v check`.
+        default=argparse.SUPPRESS,
+        help="print diagnostics to stderr; -vv prints more",
+    )
+    general.add_argument("-h", "--help", action="help", help="show this help")
     return made
+
+
+def section(parser: argparse.ArgumentParser, title: str) -> Any:
+    """A part of a command's help, for options that many commands share."""
+    return next(group for group in parser._action_groups if group.title == title)
 
 
 def file(text: str) -> str:
     """A path. ``-`` is the standard input, and shells leave the ``~`` in ``--key-file=~/key`` to the program."""
+    _warn_of_variable(text)
     if os.path.lexists(text):
         return text
     return _system.STDIN if text == "-" else os.path.expanduser(text)
+
+
+def _warn_of_variable(path: str) -> None:
+    if (found := re.search(r"(?:^|[/\\])(\$[A-Z_]+\b|\$\{\w+\}|%[A-Za-z_]+%)", path)) is not None:
+        tell(f"{_files.shown(path)}: {found[1]} is taken literally; write ~ for the home directory, or the whole path")
 
 
 def name(text: str) -> str:
@@ -106,22 +141,23 @@ def _ticket_or_name(text: str) -> str | dtt.Ticket:
     if not (bare.lower().startswith("dtt") and len(bare) >= 50) and _files.A_TICKET.search(text) is None:
         return name(text)
     try:
-        return dtt.Ticket(bare)
+        return _parse_ticket(bare)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def add_topic(parser: argparse.ArgumentParser, word: str | None = None) -> None:
     """The topic: a name with a secret, or a ticket. ``word`` is a further argument: see :func:`word_after_topic`."""
-    help = "the topic's name, or a ticket, which other users of this machine can read here"
+    help = "the topic's name, or a ticket (visible to other users of this machine)"
+    shared = section(parser, "topic")
     if word is None:
-        parser.add_argument("name", metavar="NAME", nargs="?", type=_ticket_or_name, help=help)
+        shared.add_argument("name", metavar="NAME", nargs="?", type=_ticket_or_name, help=help)
     else:
         parser.usage = f"%(prog)s [NAME] {word} [OPTION ...]"
-        parser.add_argument("words", metavar="NAME", nargs="*", help=f"{help}; --ticket-file takes its place")
+        shared.add_argument("words", metavar="NAME", nargs="*", help=f"{help}; --ticket-file takes its place")
         parser.set_defaults(word=word)
-    _add_file(parser, "ticket", "a ticket, in place of NAME and the secret")
-    _add_file(parser, "secret", "the topic's secret (default: empty)")
+    _add_file(shared, "ticket", "a ticket, in place of NAME and the secret")
+    _add_file(shared, "secret", "the topic's secret (default: empty)")
 
 
 def word_after_topic(options: argparse.Namespace) -> str:
@@ -165,7 +201,25 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
 def ticket(option: str, path: str) -> dtt.Ticket:
     """The ticket in a file."""
     with _names(option, path):
-        return dtt.Ticket(_text(path))
+        text = _text(path)
+        if not text.strip():
+            raise ValueError("the file is empty")
+        return _parse_ticket(text)
+
+
+def _parse_ticket(text: str) -> dtt.Ticket:
+    """A ticket as ``dtt ticket`` prints it, with or without ``--json``."""
+    ticket = json_fields(text).get("ticket")
+    return dtt.Ticket(ticket if isinstance(ticket, str) else text)
+
+
+def json_fields(text: str) -> dict[str, object]:
+    """The fields of a JSON object. Any other text has none."""
+    fields: dict[str, object] = {}
+    if text.lstrip().startswith("{"):
+        with contextlib.suppress(ValueError, RecursionError):
+            fields = json.loads(text)
+    return fields
 
 
 def file_text(option: str, path: str) -> str:
@@ -188,18 +242,17 @@ def folder(path: str | None) -> Path | None:
     return None if path is None else Path(path)
 
 
-#: The seconds of each unit.
-UNITS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86400}
+def seconds_of(unit: str) -> float:
+    """Asks the parser of options, so that flags take the same units. Any option that is a time would do."""
+    return seconds("the unit", _dtt.parse_options(f"close_timeout=1{unit}")["close_timeout"])
 
 
 def wait(text: str, least: int = 0) -> float:
     """A time in seconds, or with its unit, as options have it."""
-    bare = text.strip().lower()
-    number = bare.rstrip("abcdefghijklmnopqrstuvwxyz")
-    unit = UNITS.get(bare.removeprefix(number)) if number else None
+    with_unit = re.fullmatch(r"(.*[0-9.])\s*([a-zA-Z]+)", text.strip())
     try:
         # `nan` and `inf` are refused below, by the limits.
-        limit = float(text) if unit is None else float(number) * unit
+        limit = float(text) if with_unit is None else float(with_unit[1]) * seconds_of(with_unit[2])
     except ValueError:
         raise argparse.ArgumentTypeError(
             f"a number of seconds is needed, or a time as 30s or 5min, not {text!r}"
@@ -240,38 +293,31 @@ def listen_address(text: str) -> tuple[str, int]:
 
 
 def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
-    parser.add_argument(
+    shared = section(parser, "node")
+    shared.add_argument(
         "--config",
         metavar="FILE",
         type=file,
-        help="a file with an option on each line, as key=value; $DTT_CONFIG wins over it; see docs/options.md",
+        help="read options from FILE, one key=value per line (see docs/options.md); $DTT_CONFIG overrides it",
     )
-    parser.add_argument(
+    shared.add_argument(
         "--bootstrap",
         metavar="HOST:PORT,...",
         default=os.environ.get("DTT_BOOTSTRAP"),
-        help="how to enter the DHT (default: $DTT_BOOTSTRAP, or the public one); on 127.0.0.1, nothing leaves this machine. "
-        "$DTT_CONFIG sets other options: key=value with commas between them; see docs/options.md",
+        help="the DHT's bootstrap nodes (default: $DTT_BOOTSTRAP, or the public ones); with 127.0.0.1, no relay is used",
     )
     if relay:
         add_relay(parser)
-        parser.add_argument("--no-lan", action="store_true", help="do not look for members on the local network")
-        parser.add_argument(
-            "--no-state",
-            action="store_true",
-            help="neither remember whom this command meets, nor look for members of earlier runs",
+        shared.add_argument("--no-lan", action="store_true", help="do not look for members on the local network")
+        shared.add_argument(
+            "--no-state", action="store_true", help="do not save or use addresses and access lists between runs"
         )
-        parser.add_argument(
-            "--no-internet",
-            action="store_true",
-            help="use neither the DHT nor relays nor address services: only members on the local network, and those "
-            "whom an earlier run has met",
-        )
+        shared.add_argument("--no-internet", action="store_true", help="use no DHT, relay or address service")
 
 
 def add_relay(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--relay", metavar="URL", action="append", help='a relay server, or "none"; default: the public ones'
+    section(parser, "node").add_argument(
+        "--relay", metavar="URL", action="append", help='a relay server, or "none" (default: the public ones)'
     )
 
 
@@ -285,9 +331,9 @@ class _InFile(argparse.Action):
         )
 
 
-def _add_file(parser: argparse.ArgumentParser, what: str, text: str) -> None:
+def _add_file(parser: Any, what: str, text: str) -> None:
     parser.add_argument(
-        f"--{what}-file", metavar="FILE", type=file, help=f"holds {text}; line ends at its end do not count"
+        f"--{what}-file", metavar="FILE", type=file, help=f"a file with {text}; trailing newlines are ignored"
     )
     parser.add_argument(f"--{what}", action=_InFile, nargs="?", help=argparse.SUPPRESS)
 
@@ -296,9 +342,9 @@ def add_secret(parser: argparse.ArgumentParser) -> None:
     _add_file(parser, "secret", "the topic's secret")
 
 
-def add_key(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--key-file", metavar="FILE", type=file, help="the node's secret key, which is made if it is not there"
+def add_key(parser: argparse.ArgumentParser, required: bool = False) -> None:
+    section(parser, "node").add_argument(
+        "--key-file", metavar="FILE", type=file, required=required, help="the node's secret key; created if missing"
     )
 
 
@@ -333,6 +379,8 @@ def secret(path: str | None) -> bytes | None:
         )
     elif text.encode() != as_it_is:
         tell(f"{option}: the secret is the file's text; its encoding and its line ends do not count")
+    if _files.A_TICKET.search(text) is not None:
+        tell(f"{option}: the file has a ticket, which as a secret names another topic; did you mean --ticket-file?")
     tell_hidden(option, text)
     return text.encode()
 
@@ -379,7 +427,16 @@ def _read_key(path: str) -> dtt.SecretKey:
         if re.fullmatch(r"[0-9a-fA-F]{64}", digits) is None:
             raise ValueError(f"{len(content)} bytes are given, {KEY_BYTES} bytes are needed, or 64 hexadecimal digits")
         content = bytes.fromhex(digits)
+    if not any(content):
+        raise ValueError("the key is all zeros, as after a crash; restore the file, or delete it to get a new key")
+    if _is_placeholder(content):
+        tell(f"--key-file {_files.shown(path)}: the key looks like a placeholder, so others may be able to guess it")
     return dtt.SecretKey(content)
+
+
+def _is_placeholder(key: bytes) -> bool:
+    """Fewer than one random key in a billion is ASCII, or has so few different bytes."""
+    return key.isascii() or len(set(key)) <= KEY_BYTES // 2
 
 
 def _bootstrap(options: argparse.Namespace) -> list[str] | None:
@@ -462,7 +519,10 @@ def _state_dir(kind: str) -> Path | None:
 def _with_options(config: dtt.NodeConfig, text: str) -> dtt.NodeConfig:
     # With a line end, even a single line is read as a file, which may have comments.
     text += "\n"
-    if _dtt.parse_options(text).get("state_dir", "") is None:
+    given = _dtt.parse_options(text)
+    for key in "state_dir", "ca_file", "log.path":
+        _warn_of_variable(str(given.get(key, "")))
+    if given.get("state_dir", "") is None:
         tell("state_dir names no folder, so the command uses its own unless --no-state is given")
     return config.with_options(text)
 

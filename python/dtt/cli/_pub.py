@@ -148,6 +148,9 @@ class _Sender:
             if has_earlier and not self._is_handed_over(turn):
                 return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
             return Outcome(self._sent())
+        self._use(host := turn())
+        if job.wait and host is not None and (why := _job.why_alone(host.topic)):
+            self._console.tell(f"no member was reached{why}")
         if job.stores:
             return Outcome(self._sent(), self._first_unconfirmed())
         if dropped := self._receipts.missing_from_log(turns.acquire().topic, start):

@@ -154,7 +154,7 @@ class Target:
     @contextlib.contextmanager
     def _host(self, job: Job, is_lasting: bool, waits: bool = False) -> Generator[Host, None, None]:
         """A node of this process. If another one holds the key, this raises Busy, or ``waits`` for the key."""
-        holder = Holder(self._options.command, is_lasting, self._options.no_internet)
+        holder = Holder(self._options.command, is_lasting)
         if self._subject is not None:
             claim = functools.partial(holder.try_claim, self._subject)
             if waits:
@@ -184,7 +184,7 @@ class Target:
                 holder.offer(node, [Served(label(self._access[0]), topic, log, echo=echo)])
 
             with contextlib.nullcontext() if may_leave else reporting_removal(topic):
-                yield Host(node, topic, log, is_offline=self._options.no_internet), share
+                yield Host(node, topic, log), share
 
     def _join(self, node: blocking.Node, options: dtt.JoinOptions) -> blocking.Topic:
         options = {**options, "access_dir": self.access_dir}
@@ -207,7 +207,7 @@ def key_subject(options: argparse.Namespace, config: dtt.NodeConfig) -> Subject 
 
 def claim_key(options: argparse.Namespace, config: dtt.NodeConfig, is_lasting: bool = True) -> Holder:
     """Comes before the node starts, which would take the relay connection from another process with its key."""
-    holder = Holder(options.command, is_lasting, options.no_internet)
+    holder = Holder(options.command, is_lasting)
     if (subject := key_subject(options, config)) is not None:
         holder.claim(subject)
     return holder

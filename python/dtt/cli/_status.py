@@ -50,5 +50,5 @@ def _line(health: Health) -> str:
 
 
 def _age(seconds: float) -> str:
-    unit = next((unit for unit in ("d", "h", "min") if seconds >= 2 * _options.UNITS[unit]), "s")
-    return f"{seconds // _options.UNITS[unit]:.0f} {unit}"
+    unit = next((unit for unit in ("d", "h", "min") if seconds >= 2 * _options.seconds_of(unit)), "s")
+    return f"{seconds // _options.seconds_of(unit):.0f} {unit}"

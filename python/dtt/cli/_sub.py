@@ -13,7 +13,7 @@ from datetime import datetime, timezone
 
 import dtt
 from dtt import blocking
-from dtt.cli import MISSING, NOBODY, Failed, _content, _history, _options, _session, _signals, _streams
+from dtt.cli import MISSING, NOBODY, Failed, _content, _history, _job, _options, _session, _signals, _streams
 from dtt.cli._cursor import CursorFile
 
 #: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
@@ -184,9 +184,11 @@ def _print(
 def _check_idle(topic: blocking.Topic, options: argparse.Namespace, seconds: float) -> None:
     if options.wait is None:
         if options.until_caught_up and seconds >= NEIGHBOR_TIMEOUT and not topic.is_joined:
-            raise Failed(NOBODY, f"nobody is there to catch up with after {NEIGHBOR_TIMEOUT} s (--wait)")
+            raise Failed(
+                NOBODY, f"nobody is there to catch up with after {NEIGHBOR_TIMEOUT} s (--wait){_job.why_alone(topic)}"
+            )
     elif seconds >= options.wait:
-        raise Failed(NOBODY, f"no message came within {options.wait:g} s (--wait)")
+        raise Failed(NOBODY, f"no message came within {options.wait:g} s (--wait){_job.why_alone(topic)}")
 
 
 def _skip_reported(topic: blocking.Topic, saved: CursorFile, gaps: list[dtt.Event]) -> None:

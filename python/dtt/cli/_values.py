@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 import dtt
 from dtt import _dtt, _wait, blocking
-from dtt.cli import MISSING, NOBODY, Failed, _content, _options, _session, _streams
+from dtt.cli import MISSING, NOBODY, Failed, _content, _files, _options, _session, _streams
 from dtt.cli._console import Console
-from dtt.cli._job import Host, Job, Turns
+from dtt.cli._job import Host, Job, Turns, why_alone
 from dtt.cli._peek import printable
 
 #: The most bytes of a value.
@@ -61,7 +61,9 @@ class _Write(Job):
         """Follows a write that was not confirmed."""
         if self.stores or not self.has_log:
             who = f"too few members with a log (--stores {self.stores}) have" if self.stores else "no member has"
-            raise Failed(NOBODY, f"written, but {who} confirmed it within {self.wait:g} s (--wait)")
+            raise Failed(
+                NOBODY, f"written, but {who} confirmed it within {self.wait:g} s (--wait){why_alone(host.topic)}"
+            )
         host.topic.flush()
         console.tell(
             "no other member has confirmed it; it is in the log, and members get it when the log is in use again"
@@ -222,7 +224,7 @@ def _read(host: Host, filter: str, wait: float, has_log: bool) -> dict[str, dtt.
     except dtt.TimeoutError:
         why = "catching up has not finished" if host.topic.is_joined else "nobody is there"
         hint = "; --wait 0 reads the log alone" if has_log else ""
-        raise Failed(NOBODY, f"{why} after {wait:g} s (--wait){hint}") from None
+        raise Failed(NOBODY, f"{why} after {wait:g} s (--wait){why_alone(host.topic)}{hint}") from None
 
 
 def _shown_deletion(key: str, form: str) -> bytes:
@@ -240,6 +242,6 @@ def _shown(value: dtt.Value, form: str) -> bytes:
     parts = [value.key]
     if value.content is not None:
         # `echo` and most other programs end their output with a line feed.
-        parts.append(value.content.removesuffix(b"\n").decode(errors="replace"))
+        parts.append(_files.displayed(value.content).removesuffix("\n"))
     # Neither part can begin another column or line.
     return "\t".join(map(printable, parts)).encode() + b"\n"

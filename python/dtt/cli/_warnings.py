@@ -1,4 +1,4 @@
-"""Puts the engine's warnings about a missing internet connection into the command's terms."""
+"""Puts the engine's warnings into the command's terms."""
 
 from __future__ import annotations
 
@@ -12,6 +12,9 @@ from dtt.cli import _options
 #: What the engine says if the names of the DHT's routers do not resolve, and if no packet reaches the DHT.
 _NO_DHT = ("no bootstrap name resolves", "no DHT node answers")
 
+#: Every command but the chat reports this itself.
+_REMOVED = "this node was removed from the topic"
+
 
 @contextlib.contextmanager
 def explaining(options: argparse.Namespace) -> Generator[None, None, None]:
@@ -19,6 +22,8 @@ def explaining(options: argparse.Namespace) -> Generator[None, None, None]:
 
     def explain(record: logging.LogRecord) -> bool:
         nonlocal is_told
+        if record.levelno < logging.WARNING:
+            return True
         if not hasattr(options, "no_internet") or not any(text in record.getMessage() for text in _NO_DHT):
             return True
         if not is_told and not options.no_internet:
@@ -26,12 +31,18 @@ def explaining(options: argparse.Namespace) -> Generator[None, None, None]:
             _options.tell(_without_dht(options))
         return False
 
+    def is_news(record: logging.LogRecord) -> bool:
+        return options.command == "chat" or not record.getMessage().startswith(_REMOVED)
+
+    topics = logging.getLogger("dtt.topic")
+    topics.addFilter(is_news)
     logger = logging.getLogger("dtt.dht")
     logger.addFilter(explain)
     try:
         yield
     finally:
         logger.removeFilter(explain)
+        topics.removeFilter(is_news)
 
 
 def _without_dht(options: argparse.Namespace) -> str:

@@ -39,11 +39,11 @@ class Stage(enum.Enum):
 class Holder:
     """Serves later commands."""
 
-    def __init__(self, command: str, is_lasting: bool = True, is_offline: bool = False) -> None:
+    def __init__(self, command: str, is_lasting: bool = True) -> None:
         """A holder that is not lasting ends by itself soon. What it cannot share waits for that, and does not fail."""
         self.node: BaseNode | None = None
         self.topics: Sequence[Served] = ()
-        self._command, self._is_lasting, self._is_offline = command, is_lasting, is_offline
+        self._command, self._is_lasting = command, is_lasting
         self._name = f"process {os.getpid()} (dtt {command})"
         self._secret = secrets.token_hex(32)
         self._claimed: set[Subject] = set()
@@ -233,7 +233,6 @@ class Holder:
             node,
             session.scope.topic(served.topic),
             served.log,
-            is_offline=self._is_offline,
             stays=self._is_lasting,
             echo=served.echo,
             is_ending=lambda: self._stage is not Stage.SERVING,
