@@ -19,7 +19,7 @@ install: PROFILE = source
 .PHONY: lint test-all test-engine test-c test-python test-kotlin test-swift test-web test-windows
 .PHONY: simulate sim netlab interop hearing deadlines fuzz mutants soak
 .PHONY: bench
-.PHONY: library jar web dist dist-check
+.PHONY: library jar web dist dist-wheel dist-check
 .PHONY: options header bindings
 
 help:
@@ -219,6 +219,10 @@ web: ## The npm package for browsers, in target/web, and the relay and the Pytho
 
 dist: ## A release in target/dist/packages: wheels, C archives, npm packages, a jar, checksums. TARGET= picks systems (20 min or more each)
 	@PROFILE="$(PROFILE)" tools/dist/build $(TARGET)
+
+dist-wheel: ## Only the wheel of one TARGET, such as a server's, in target/dist/wheel
+	@rm -rf target/dist/wheel
+	@PROFILE="$(PROFILE)" DTT_PACKAGES="$(CURDIR)/target/dist/wheel" tools/dist/system "$(TARGET)" wheel
 
 dist-check: ## Install what `make dist` has made outside the checkout, without Rust, and let each package talk to another member
 	@tools/need cargo cc python3

@@ -25,7 +25,7 @@ GUIDE = Path(__file__).parents[2] / "docs/guides/operating.md"
 SYSTEMCTL = """
 verb=$1
 shift $(($# - 1))
-case $1 in *.timer) exit ;; esac
+case $1 in *.timer | prometheus) exit ;; esac
 unit=$ROOT/etc/systemd/system/$1.service
 line=$(sed -n 's/^ExecStart=//p' "$unit")
 if grep -q ^Type=oneshot "$unit"; then exec $line >>"$ROOT/journal-$1" 2>&1; fi
@@ -39,10 +39,12 @@ else
   # A process that is still starting up does not end in an orderly way.
   until dtt status --dir "$ROOT/var/lib/dtt" >/dev/null 2>&1 || [ -s "$ROOT/code" ]; do sleep 1; done
 fi"""
+#: An operator goes on in the same shell, and writes files that other users have to read.
+UMASK_IS_UNCHANGED = '[ "$(umask)" = 0022 ]'
 FETCH = "import sys, urllib.request as u; print(u.build_opener(u.ProxyHandler({})).open(sys.argv[-1]).read().decode(), end='')"
 PROGRAMS = {
     "dtt": f'exec "{sys.executable}" -m dtt "$@"',
-    "scp": 'cp "$1" "../${2%:*}/${2#*:}"',
+    "scp": 'case $1 in server:/*) cp "${1#*:}" "$2" ;; *) cp "$1" "../${2%:*}/${2#*:}" ;; esac',
     "curl": f'exec "{sys.executable}" -c "{FETCH}" "$@"',
     "systemctl": SYSTEMCTL,
     "journalctl": 'cat "$ROOT/journal-$2"',
@@ -59,7 +61,9 @@ def free_tcp_port() -> int:
 
 
 def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    text = re.sub(r"(?<![\w/])/(var|etc|usr/local)/", rf"{tmp_path}/\1/", GUIDE.read_text())
+    # tools/dist/check-server runs the installation, which needs a wheel.
+    text = re.sub("## Install\n.*?(?=\n## )", "", GUIDE.read_text(), flags=re.DOTALL)
+    text = re.sub(r"(?<![\w/])/(var|etc|usr/local)/", rf"{tmp_path}/\1/", text)
     ports = {"4433": free_port(), "9433": free_tcp_port()}
     text = re.sub(r"(?<=[ :])[49]433\b", lambda port: str(ports[port[0]]), text)
     programs = tmp_path / "usr/local/bin"
@@ -76,6 +80,10 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
     }
     blocks = re.findall(r"^```\w+\n# (\S+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
     assert 2 * len(blocks) == text.count("```")
+    # A backup before the first message, and three restores.
+    [start] = [place for place, (_, content) in enumerate(blocks) if "enable --now dtt-keep" in content]
+    blocks.insert(start + 1, ("server", f"({dict(blocks)[f'{tmp_path}/usr/local/sbin/dtt-backup']})"))
+    blocks += 2 * [block for block in blocks if "dtt.broken" in block[1]]
     with contextlib.ExitStack() as stack:
         for place, content in blocks:
             if place.startswith("/"):
@@ -83,7 +91,7 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
                 Path(place).write_text(content)
                 continue
             process = subprocess.Popen(
-                ["sh", "-ec", content],
+                ["sh", "-ec", f"{content}\n{UMASK_IS_UNCHANGED}"],
                 cwd=tmp_path / place,
                 env=environment | {"XDG_STATE_HOME": str(tmp_path / place)},
                 stdin=subprocess.DEVNULL,
@@ -98,6 +106,7 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
             for line in re.findall("^# prints: (.*)", content, re.MULTILINE):
                 assert output.splitlines()[-1] == line, content
 
+    assert len(list(tmp_path.glob("var/lib/dtt.broken.*/dtt/messages"))) == 3
     for secret in "laptop/ticket", "laptop/invitation", "phone/invitation", "phone/ticket", "var/lib/dtt/tickets/team":
         assert stat.S_IMODE((tmp_path / secret).stat().st_mode) == 0o600, secret
     if analyze := shutil.which("systemd-analyze"):
@@ -114,6 +123,8 @@ def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
         (tmp_path / name).write_text(content)
     rules = files["dtt.rules.yml"]
     up, healthy, damaged, missed = "up", "dtt_healthy", "dtt_topic_stored_damaged_total", "dtt_topic_missed_total"
+    backup = "node_systemd_unit_state"
+    labels = {backup: '{job="dtt",name="dtt-backup.service",state="failed"}'}
     # The values for each minute. test_cli_keeper.py shows that each trouble sets these metrics.
     cases = [
         ({up: "1x10", healthy: "1x10", damaged: "0x10", missed: "0x10"}, None),
@@ -123,10 +134,14 @@ def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
         ({up: "1x10", damaged: "0 0 1x8"}, "LogIsDamaged"),
         ({up: "1x10", damaged: "1x10"}, "LogIsDamaged"),
         ({up: "1x10", missed: "0 0 1x8"}, "KeeperMissesMessages"),
+        ({backup: "0x10"}, None),
+        ({backup: "0 1x9"}, "BackupFailed"),
     ]
     tests = [
         {
-            "input_series": [{"series": name + '{job="dtt"}', "values": values} for name, values in series.items()],
+            "input_series": [
+                {"series": name + labels.get(name, '{job="dtt"}'), "values": values} for name, values in series.items()
+            ],
             "alert_rule_test": [
                 {
                     "eval_time": "10m",
