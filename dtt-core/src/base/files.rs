@@ -1,7 +1,7 @@
 //! What every file of the engine needs: a flush that works on each file system, and locks that no forked child keeps.
 
 use std::{
-    fs::File,
+    fs::{File, TryLockError},
     io,
     sync::atomic::{AtomicI32, Ordering},
 };
@@ -66,6 +66,33 @@ impl Drop for LockFile {
     }
 }
 
+/// Locks a file exclusively. Returns false if another process has the lock, and fails if the file system has no locks.
+pub(crate) fn try_lock(file: &File) -> io::Result<bool> {
+    match file.try_lock() {
+        Ok(()) => Ok(true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        #[cfg(unix)]
+        Err(TryLockError::Error(_)) => try_lock_by_system_call(file),
+        #[cfg(not(unix))]
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// Before Rust 1.98, the standard library locks no file on Android. Some file systems have only the locks of `fcntl`.
+#[cfg(unix)]
+fn try_lock_by_system_call(file: &File) -> io::Result<bool> {
+    use rustix::{fs::FlockOperation::NonBlockingLockExclusive, io::Errno};
+    let locked = match rustix::fs::flock(file, NonBlockingLockExclusive) {
+        Err(error) if error != Errno::WOULDBLOCK => rustix::fs::fcntl_lock(file, NonBlockingLockExclusive),
+        locked => locked,
+    };
+    match locked {
+        Ok(()) => Ok(true),
+        Err(Errno::WOULDBLOCK | Errno::ACCESS) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Flushes a file's data to the drive.
 pub(crate) fn flush(file: &File) -> io::Result<()> {
     or_fsync(file.sync_data(), || fsync(file))
@@ -96,4 +123,23 @@ pub(crate) fn fsync(file: &File) -> io::Result<()> {
     return Ok(rustix::fs::fsync(file)?);
     #[cfg(not(unix))]
     file.sync_all()
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_ways_to_lock_a_file_exclude_each_other() {
+        let path = std::env::temp_dir().join(format!("dtt-lock-{}", std::process::id()));
+        let ways = [try_lock, try_lock_by_system_call];
+        for first in ways {
+            let holder = LockFile::open(&path).unwrap();
+            assert!(first(&holder.file).unwrap());
+            for second in ways {
+                assert!(!second(&LockFile::open(&path).unwrap().file).unwrap());
+            }
+        }
+        std::fs::remove_file(path).unwrap();
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    fs::{DirBuilder, TryLockError},
+    fs::DirBuilder,
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
@@ -14,7 +14,7 @@ use super::{Pending, Place, blocking, manifest_name, shared_name};
 use crate::{
     access::{record::Record, timers},
     base::{
-        files::LockFile,
+        files::{self, LockFile},
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
@@ -157,9 +157,9 @@ fn lock(folder: &Path) -> io::Result<Option<LockFile>> {
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     let open = || LockFile::open(&folder.join("access.lock"));
     let Ok(lock) = builder.recursive(true).create(folder).and_then(|()| open()) else { return Ok(None) };
-    match lock.file.try_lock() {
-        Ok(()) => Ok(Some(lock)),
-        Err(TryLockError::WouldBlock) => Err(io::Error::new(ErrorKind::WouldBlock, "another process keeps it locked")),
-        Err(TryLockError::Error(_)) => Ok(None),
+    match files::try_lock(&lock.file) {
+        Ok(true) => Ok(Some(lock)),
+        Ok(false) => Err(io::Error::new(ErrorKind::WouldBlock, "another process keeps it locked")),
+        Err(_) => Ok(None),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     fmt::Display,
-    fs::{self, File, TryLockError},
+    fs::{self, File},
     io::{self, ErrorKind, Write},
     path::{Path, PathBuf},
     sync::{
@@ -149,9 +149,9 @@ impl Drop for Folder {
 fn lock(path: &Path) -> Result<LockFile, String> {
     let create = || fs::create_dir_all(path).and_then(|()| LockFile::open(&path.join("lock")));
     let lock = create().map_err(|error| error.to_string())?;
-    match lock.file.try_lock() {
-        Err(TryLockError::WouldBlock) => Err("another node uses it".to_owned()),
+    match files::try_lock(&lock.file) {
+        Ok(false) => Err("another node uses it".to_owned()),
         // Some file systems know no locks.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(lock),
+        Ok(true) | Err(_) => Ok(lock),
     }
 }

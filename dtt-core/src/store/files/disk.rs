@@ -1,7 +1,7 @@
 //! The file system: files that are readable by their owner alone, and locked against other processes on every system. Every call blocks.
 
 use std::{
-    fs::{self, File, TryLockError},
+    fs::{self, File},
     io,
     ops::Bound,
     path::{Path, PathBuf},
@@ -10,7 +10,6 @@ use std::{
 use redb::StorageBackend;
 
 use super::open_file::OpenFile;
-#[cfg(unix)]
 use crate::base::files;
 #[cfg(feature = "simulation")]
 use crate::base::task::simulated;
@@ -25,9 +24,11 @@ pub(crate) fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn Stora
         return Ok(Some(Box::new(OpenFile::simulated(host, path)?)));
     }
     let file = create(path)?;
-    if !lock(&file)? {
+    if !files::try_lock(&file)? {
         return Ok(None);
     }
+    // redb takes a lock of its own where the standard library has locks. Elsewhere unlocking fails, and this lock stays in its place.
+    let _ = file.unlock();
     // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
     #[cfg(unix)]
     if file.metadata()?.len() == 0 {
@@ -196,27 +197,4 @@ fn create(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.read(true).write(true).create(true).truncate(false).open(path)
-}
-
-/// Returns false if another process has the file. redb locks it where the standard library can, and goes on without a lock elsewhere,
-/// as on Android.
-fn lock(file: &File) -> io::Result<bool> {
-    match file.try_lock() {
-        Ok(()) => file.unlock().map(|()| true),
-        Err(TryLockError::WouldBlock) => Ok(false),
-        #[cfg(unix)]
-        Err(TryLockError::Error(_)) => {
-            use rustix::{fs::FlockOperation::NonBlockingLockExclusive, io::Errno};
-            let locked = match rustix::fs::flock(file, NonBlockingLockExclusive) {
-                Err(error) if error != Errno::WOULDBLOCK => rustix::fs::fcntl_lock(file, NonBlockingLockExclusive),
-                locked => locked,
-            };
-            match locked {
-                Err(Errno::WOULDBLOCK | Errno::ACCESS) => Ok(false),
-                locked => Ok(locked.map(|()| true)?),
-            }
-        }
-        #[cfg(not(unix))]
-        Err(TryLockError::Error(error)) => Err(error),
-    }
 }
