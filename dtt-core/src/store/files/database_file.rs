@@ -91,6 +91,10 @@ impl DatabaseFile {
         self.identity.get().copied().flatten()
     }
 
+    pub(crate) fn len(&self) -> io::Result<u64> {
+        Ok(self.backend.len()?)
+    }
+
     fn note_identity(&self) -> io::Result<()> {
         if self.identity.get().is_none() && self.backend.len()? > 0 {
             let identity = disk::identity(&self.path)?;

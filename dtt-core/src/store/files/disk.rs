@@ -37,6 +37,15 @@ pub(crate) fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn Stora
     Ok(Some(Box::new(OpenFile::lockable(file)?)))
 }
 
+/// Opens an existing file for a database. The path may be that of a descriptor, so nothing else is done with it.
+pub(crate) fn open_existing(path: &Path) -> io::Result<OpenFile> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return OpenFile::simulated(host, path);
+    }
+    OpenFile::lockable(File::options().read(true).write(true).open(path)?)
+}
+
 /// Whether another process has an existing database open.
 pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
     let Some(file) = open_unless_in_use(path)? else { return Ok(true) };
@@ -180,6 +189,10 @@ pub(crate) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
 
 /// Makes a file private that an earlier version has made.
 pub(crate) fn restrict(path: &Path) {
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return;
+    }
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;

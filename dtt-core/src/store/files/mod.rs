@@ -8,7 +8,7 @@ pub(crate) mod disk;
 pub(super) mod error;
 pub(super) mod file;
 mod migration;
-pub(super) mod open_file;
+mod open_file;
 mod rebuilding;
 mod redo;
 pub(super) mod salvage;

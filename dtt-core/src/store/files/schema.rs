@@ -27,7 +27,7 @@ pub(crate) const SESSIONS: Table = TableDefinition::new("sessions");
 /// table is created on first use.
 pub(crate) const PIECES: Table = TableDefinition::new("pieces");
 /// [`Kind`] ‖ the rest of the key → the row. Earlier releases do not make the table.
-const RECORDS: Table = TableDefinition::new("records");
+pub(crate) const RECORDS: Table = TableDefinition::new("records");
 
 /// The keys of the file's format, of its place in the redo log, and of its path while it is open.
 pub(crate) const FORMAT: &[u8] = b"format";

@@ -9,7 +9,8 @@ use super::{
     error::Result,
     schema::{
         self, Change, Changes, ENTRIES, IndexKey, Kind, METADATA, Metadata, Name, PIECES, POSITIONS, PieceChanges,
-        Record, SESSIONS, TOPICS, TopicNumber, encode_index_key, entry_key, key, last_number, position_of, prefix_end,
+        RECORDS, Record, SESSIONS, TOPICS, TopicNumber, encode_index_key, entry_key, key, last_number, position_of,
+        prefix_end,
     },
 };
 use crate::{store::formats::frames::FileId, wire::LogKey};
@@ -40,19 +41,31 @@ impl Tables {
 
     /// Compacts the file if most of it is free space.
     pub(crate) fn shrink(&mut self, slack: u64) -> Result<()> {
+        let least_used = self.database.file.len()?.saturating_sub(slack) / COMPACTION_RATIO;
+        if self.uses_less_than(least_used)? { self.database.compact() } else { Ok(()) }
+    }
+
+    fn uses_less_than(&self, limit: u64) -> Result<bool> {
+        let reading = self.database.begin_read()?;
         let mut used = 0u64;
-        for metadata in self.database.begin_read()?.open_table(METADATA)?.range(..)? {
+        for metadata in reading.open_table(METADATA)?.range(..)? {
             let (topic, metadata) = metadata?;
             if topic.value().len() == size_of::<TopicNumber>() {
                 used = used.saturating_add(Metadata::of(metadata.value()).bytes);
             }
         }
-        if std::fs::metadata(&self.database.file.path)
-            .is_ok_and(|file| file.len().saturating_sub(slack) > used.saturating_mul(COMPACTION_RATIO))
-        {
-            self.database.compact()?;
+        // Only the entries have a stored size. Measuring another table reads all of its pages.
+        for table in [RECORDS, SESSIONS, PIECES] {
+            if used >= limit {
+                break;
+            }
+            let stats = match reading.open_table(table) {
+                Err(redb::TableError::TableDoesNotExist(_)) => continue,
+                table => table?.stats()?,
+            };
+            used += stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
         }
-        Ok(())
+        Ok(used < limit)
     }
 
     /// The number of a topic, which it gets if it has none. The row with its name is not authenticated. If that row were trusted, one wrong

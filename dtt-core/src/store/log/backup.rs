@@ -1,7 +1,6 @@
 //! Copies a running log into a closed one. The copy is of one read transaction, so writers go on meanwhile.
 
 use std::{
-    fs::File,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
@@ -23,7 +22,6 @@ use crate::{
         disk,
         error::{Result, StoreError},
         file::{self, catch_corruption},
-        open_file::OpenFile,
         schema::{self, Change, TopicNumber},
         side_file::beside,
     },
@@ -56,7 +54,7 @@ pub(crate) async fn backup(log: &Arc<Log>, path: &Path) -> error::Result<()> {
     task::blocking(write).await.ok_or(Error::Closed("the topic"))?
 }
 
-/// Writes the copy into an empty file, and needs no room on the log's own disk. The path may be that of a descriptor, so it is only opened.
+/// Writes the copy into an empty file, and needs no room on the log's own disk.
 pub(crate) async fn copy_into(log: &Arc<Log>, path: &Path) -> error::Result<()> {
     // What a full disk keeps out of the database is copied from the journals, as after a crash.
     let is_flushed = log.flush().await.is_ok();
@@ -64,7 +62,7 @@ pub(crate) async fn copy_into(log: &Arc<Log>, path: &Path) -> error::Result<()> 
     let _cancels = canceled.clone().drop_guard();
     let write = move || -> Result<()> {
         let copy = platform::on_disk(|| {
-            let backend = OpenFile::lockable(File::options().read(true).write(true).open(&path)?)?;
+            let backend = disk::open_existing(&path)?;
             Ok::<_, StoreError>(redb::Database::builder().set_cache_size(BATCH_BYTES).create_with_backend(backend)?)
         })?;
         // A log that fails is reopened after each attempt to write. That has to wait, or no large copy would ever end.

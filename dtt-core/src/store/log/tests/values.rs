@@ -83,3 +83,35 @@ async fn a_backup_has_the_values_in_secret_and_a_damaged_one_is_reported() {
     std::fs::write(&copy, file).unwrap();
     assert_eq!(versions(&copy).await, (vec![], "1 values cannot be read".into()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn values_count_as_used_space_until_they_are_deleted() {
+    const SLACK: u64 = 256 << 10;
+    let folder = Folder::new("values-space");
+    let rows = Vec::from_iter((0..600).map(|key| row(&key.to_string(), 1)));
+    let is_compacted = || {
+        let mut tables = Tables::open(&folder.file(), &folder.file()).unwrap();
+        let before = folder.files();
+        assert!(before["log"].len() as u64 > 2 * SLACK);
+        tables.shrink(SLACK).unwrap();
+        folder.files() != before
+    };
+    let log = folder.open(SIZE).await;
+    for row in &rows {
+        log.values().put(row.clone());
+    }
+    log.close().await.unwrap();
+    assert!(!is_compacted());
+
+    let log = folder.open(SIZE).await;
+    for row in &rows[1..] {
+        log.values().remove(row.key());
+    }
+    log.flush().await.unwrap();
+    settle().await;
+    // Closing would cut the free space off the file's end.
+    let killed = folder.files();
+    log.close().await.unwrap();
+    folder.restore(&killed);
+    assert!(is_compacted());
+}
