@@ -75,7 +75,7 @@ impl Fallback for Client {
 
     async fn watch_legacy(&self) -> Result<(), StreamError> {
         let Self { delivery, control, peer, task, .. } = self;
-        let clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
+        let clock = delivery.log.as_ref().filter(|_| control.auth.confirms_clock()).map(|log| (log, log.read_clock()));
         GetMessages::check_membership(control, *peer).await?;
         // A member that has joined between the two requests is not old.
         if knows_haves(self).await {

@@ -91,7 +91,8 @@ impl Client {
         let Self { delivery, control, task, .. } = self;
         // The request has a digest of the whole index, which a failed dial would waste.
         control.connect_for::<Watch>(self.peer).await?;
-        let mut clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
+        let mut clock =
+            delivery.log.as_ref().filter(|_| control.auth.confirms_clock()).map(|log| (log, log.read_clock()));
         let (mut opener, watch) = delivery.update(|replica| Opener::new(replica, *task, is_neighbor));
         let (follow_ups, queue) = mpsc::unbounded_channel();
         let send = |frame: Vec<u8>| follow_ups.send(frame.into()).or(Err(StreamError::Stopped));

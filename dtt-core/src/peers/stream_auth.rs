@@ -26,7 +26,7 @@ use super::{
     routes::Routes,
 };
 use crate::{
-    base::{connection::Connection, ids::PeerId, sync::Unpoisoned},
+    base::{clock::unix_seconds, connection::Connection, ids::PeerId, sync::Unpoisoned},
     wire::v2::{Period, PeriodKeys, TOLERANCE, TopicKeys},
 };
 
@@ -147,6 +147,12 @@ impl StreamAuth {
     pub(crate) fn header(&self, connection: &Connection, me: EndpointId, period: Period) -> Option<Header> {
         let exported = exported(connection, me)?;
         self.period(period).map(|keys| keys.stream_proof(&exported))
+    }
+
+    /// Whether a member that accepts a stream now thereby confirms this node's clock. With a rotation that ignores the time, it does not.
+    pub(crate) fn confirms_clock(&self) -> bool {
+        let periods = Vec::from_iter(Period::to_read(unix_seconds()));
+        matches!(self.proofs(&[0; 32], &periods)[..], [(one, _), (other, _)] if one != other)
     }
 
     fn proofs(&self, exported: &[u8; 32], periods: &[Period]) -> Vec<(Header, Period)> {

@@ -43,16 +43,21 @@ impl<R: SecretRotation + ?Sized> SecretRotation for Arc<R> {
 /// A shared rotation: the default one, or one that the program provides.
 ///
 /// ```
-/// use dtt_core::{RotationHandle, SecretRotation};
+/// use dtt_core::{DefaultSecretRotation, RotationHandle, SecretRotation};
 ///
-/// struct Fixed;
-/// impl SecretRotation for Fixed {
-///     fn derive(&self, _topic: [u8; 32], _minute: u64, secret_hash: [u8; 32]) -> [u8; 32] {
-///         secret_hash
+/// /// Replaces the secret from a minute on.
+/// struct Change {
+///     minute: u64,
+///     next_secret_hash: [u8; 32],
+/// }
+/// impl SecretRotation for Change {
+///     fn derive(&self, topic: [u8; 32], minute: u64, secret_hash: [u8; 32]) -> [u8; 32] {
+///         let secret_hash = if minute < self.minute { secret_hash } else { self.next_secret_hash };
+///         DefaultSecretRotation.derive(topic, minute, secret_hash)
 ///     }
 /// }
-/// let rotation = RotationHandle::new(Fixed);
-/// assert_eq!(rotation.derive([0; 32], 7, [9; 32]), [9; 32]);
+/// let rotation = RotationHandle::new(Change { minute: 60, next_secret_hash: [5; 32] });
+/// assert_eq!(rotation.derive([0; 32], 90, [9; 32]), DefaultSecretRotation.derive([0; 32], 90, [5; 32]));
 /// ```
 #[derive(Clone)]
 pub struct RotationHandle(Arc<dyn SecretRotation>);

@@ -1,7 +1,7 @@
 //! How long entries have been in a log. No single reading of the wall clock makes them older.
 //!
 //! The time for which the log was open counts in any case. The time between two processes counts once another member has confirmed the
-//! clock: it accepts a stream only from a node whose clock agrees with its own.
+//! clock: it accepts a stream only from a node whose clock agrees with its own, unless the topic's rotation ignores the time.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,15 +1,17 @@
 //! The log on disk.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
-use dtt_core::{Event, Events, JoinOptions, MessageId, Ticket};
+use dtt_core::{
+    Event, Events, JoinOptions, MessageId, Node, RotationHandle, SecretRotation, Testnet, Ticket, simulation::run_on,
+};
 use futures_util::StreamExt;
 use tokio::time::sleep;
 
 use crate::{
-    machine::lock,
+    machine::{Clock, Process, lock},
     script::*,
-    world::{Member, World, seconds, simulate},
+    world::{Member, Peer, World, seconds, simulate},
 };
 
 fn machines<const N: usize>(world: &mut World) -> [Machine; N] {
@@ -318,5 +320,34 @@ fn a_log_does_not_wait_for_an_author_that_left_before_it_joined() {
             };
             assert_within(millis(history).await, 0..8000);
         }
+    });
+}
+
+#[test]
+fn a_wrong_clock_deletes_nothing_with_a_rotation_that_ignores_the_time() {
+    const YEAR: i64 = 365 * 24 * 3600;
+    struct Fixed;
+    impl SecretRotation for Fixed {
+        fn derive(&self, _: [u8; 32], _: u64, secret_hash: [u8; 32]) -> [u8; 32] {
+            secret_hash
+        }
+    }
+    simulate(async |mut world| {
+        let [a, b] = machines(&mut world);
+        let options = || with_log().rotation(RotationHandle::new(Fixed));
+        let author = a.start().await.join_with(&Ticket::random(), options()).await;
+        let keeper = b.start().await.meet_with(&author, options()).await;
+        author.publish(numbered(0..20, 4)).await;
+        assert!(sync(&author).await);
+        keeper.exit().await;
+
+        let (network, number) = world.next_machine();
+        let process = Process::new(number, network, b.disk.clone(), Arc::new(Clock(YEAR.into())));
+        let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).build();
+        let node = run_on(process.clone(), Node::spawn(config)).await.unwrap();
+        let keeper = Peer { node, process }.meet_with(&author, options()).await;
+        sleep(seconds(30.0)).await;
+        keeper.exit().await;
+        assert_eq!(b.durable(&author.invitation()).await, Vec::from_iter(0..20));
     });
 }
