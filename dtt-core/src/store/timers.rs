@@ -14,3 +14,6 @@ pub(super) const MAX_IDLE: Duration = Duration::from_secs(3600);
 pub(super) const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// How long after its start a partial download may be resumed.
 pub(super) const PARTIAL_DOWNLOAD_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
+/// A rebuild that lacks room fills the disk before it fails. So the next one waits this many times as long as it took, up to a limit.
+pub(super) const REBUILD_BACKOFF_FACTOR: u32 = 100;
+pub(super) const MAX_REBUILD_BACKOFF: Duration = Duration::from_secs(600);

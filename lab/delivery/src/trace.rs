@@ -32,6 +32,8 @@ pub(crate) struct Trace {
     pub(crate) samples: Vec<Sample>,
     pub(crate) lookups: Vec<Lookup>,
     pub(crate) incidents: Vec<Incident>,
+    /// Each rebuild of a log, with the member and the time.
+    pub(crate) rebuilds: Vec<(usize, Duration)>,
     pub(crate) removal: Option<Removal>,
     pub(crate) invitation: Option<(Invitation, Ticket)>,
     pub(crate) calls: Vec<Call>,

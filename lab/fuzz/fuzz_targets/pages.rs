@@ -37,5 +37,6 @@ fuzz_target!(|bytes: &[u8]| {
     for (_, tree) in commit.user_tables(&mut walk).unwrap() {
         commit.rows::<std::io::Error>(tree, &mut walk, |_, _| Ok(())).unwrap();
     }
+    commit.scan::<std::io::Error>(|_, _| Ok(())).unwrap();
     assert!(walk.pages.iter().chain(&system.pages).all(|page| page.end <= file.len() as u64));
 });

@@ -15,7 +15,7 @@ use super::{
     database_file::{self, DatabaseFile},
     disk::{self, Identity},
     error::{Result, StoreError},
-    migration, rebuilding,
+    migration,
     redo::{self, Recovered},
     salvage::{Salvage, journal_path, redo_path},
     schema::{self, Change, Kind, METADATA, RowChange, TopicNumber, format},
@@ -74,6 +74,20 @@ struct Origin {
     path: Option<String>,
 }
 
+/// The row of an [`Origin`] for a file that takes the place of another. `None` if the row is not about that other file.
+pub(super) fn inherit_origin(row: &[u8], old: &DatabaseFile, new: &DatabaseFile) -> Option<Vec<u8>> {
+    let origin = postcard::from_bytes::<Origin>(row).ok().filter(|origin| origin.is_of(old))?;
+    postcard::to_allocvec(&Origin { identity: new.identity(), ..origin }).ok()
+}
+
+impl Origin {
+    fn is_of(&self, file: &DatabaseFile) -> bool {
+        // Devices may get other numbers when the system starts.
+        let is_linked = |path: &String| disk::identity(path.as_ref()).is_ok_and(|it| it == file.identity());
+        self.identity == file.identity() || self.path.as_ref().is_some_and(is_linked)
+    }
+}
+
 /// Opens a database without its side files. It is made if there is none.
 pub(crate) fn open_alone(path: &Path) -> Result<(platform::OnDisk<redb::Database>, Arc<DatabaseFile>)> {
     let mut file = None;
@@ -88,7 +102,6 @@ pub(crate) fn open_alone(path: &Path) -> Result<(platform::OnDisk<redb::Database
 impl Database {
     /// Opens a database, and recovers what its side files have. `given` is the path that the program has named.
     pub(crate) fn open(path: &Path, given: &Path) -> Result<Self> {
-        rebuilding::rebuild_if_damaged(path)?;
         let (db, file) = open_alone(path)?;
         let this = Self { db, file, commits: Mutex::default() };
         let format = this.read_format()?;
@@ -125,7 +138,7 @@ impl Database {
                 redo::recover(path, head, || self.may_have_records())?
             }
             [format::RELEASED_OPEN, hash @ ..] => {
-                let hash = hash.try_into().or(Err(StoreError::Damaged))?;
+                let hash = hash.try_into().or(Err(StoreError::BeyondRepair))?;
                 let (recovered, is_linked) = migration::recover_format_3(path, given, hash)?;
                 imported.extend(is_linked.then(|| redo_path(given)));
                 recovered
@@ -199,7 +212,7 @@ impl Database {
     ) -> Result<()> {
         self.commit(Durability::None, |writing| {
             for change in changes {
-                change.ok_or(StoreError::Damaged)?.apply(writing)?;
+                change.ok_or(StoreError::BeyondRepair)?.apply(writing)?;
             }
             Change::Rows(found).apply(writing)?;
             mark(writing, head, has_redo)
@@ -213,9 +226,7 @@ impl Database {
     /// The path under which this very file was open before, if it was another one. A copy must leave the original's side files alone.
     fn former_path(&self, origin: &Origin) -> Option<PathBuf> {
         let path = PathBuf::from(origin.path.as_ref()?);
-        // Devices may get other numbers when the system starts.
-        let is_linked = || disk::identity(&path).is_ok_and(|it| it == self.file.identity());
-        (path != self.file.path && (origin.identity == self.file.identity() || is_linked())).then_some(path)
+        (path != self.file.path && origin.is_of(&self.file)).then_some(path)
     }
 
     fn metadata<T: for<'a> Deserialize<'a>>(&self, key: &[u8]) -> Result<Option<T>> {

@@ -1,10 +1,13 @@
-//! The database's file, as redb sees it. It notices that it was deleted, moved or overwritten, and takes no write from then on.
+//! The database's file, as redb sees it. It takes no write once it was found damaged, deleted, moved or overwritten.
 
 use std::{
     io,
     ops::Bound,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend, StorageError};
@@ -14,7 +17,10 @@ use super::{
     error::StoreError,
     open_file::forward_locks,
 };
-use crate::{base::sync::Unpoisoned, store::formats::pages::PAGE_SIZE};
+use crate::{
+    base::sync::Unpoisoned,
+    store::formats::pages::{self, PAGE_SIZE},
+};
 
 /// The bytes of redb's magic number, and of its whole header. Each durable commit changes the header.
 const MAGIC: usize = 9;
@@ -28,8 +34,9 @@ pub(crate) struct DatabaseFile {
     pub(crate) path: PathBuf,
     /// Unset while the file is empty, since FAT and exFAT give it another inode at the first write.
     identity: OnceLock<Option<Identity>>,
-    backend: Box<dyn StorageBackend>,
+    pub(super) backend: Box<dyn StorageBackend>,
     header: Mutex<Header>,
+    is_damaged: AtomicBool,
 }
 
 /// The header that this process has left in the file. `cp` onto a file keeps its identity, and changes this.
@@ -61,11 +68,7 @@ pub(crate) fn open(builder: &Builder, path: &Path) -> Result<(Database, Arc<Data
 }
 
 fn open_locked(builder: &Builder, path: &Path) -> Result<(Database, Arc<DatabaseFile>), DatabaseError> {
-    let backend =
-        disk::open_unless_in_use(path).map_err(StorageError::Io)?.ok_or(DatabaseError::DatabaseAlreadyOpen)?;
-    let path = disk::canonical(path).map_err(StorageError::Io)?;
-    let file = Arc::new(DatabaseFile { path, identity: OnceLock::new(), backend, header: Header::Unknown.into() });
-    file.note_identity().map_err(StorageError::Io)?;
+    let file = Arc::new(DatabaseFile::open(path)?);
     let database = builder.create_with_backend(Backend { file: file.clone() })?;
     file.note_identity().map_err(StorageError::Io)?;
     Ok((database, file))
@@ -87,6 +90,25 @@ fn discard_unfinished(path: &Path) -> io::Result<bool> {
 }
 
 impl DatabaseFile {
+    pub(super) fn open(path: &Path) -> Result<Self, DatabaseError> {
+        let backend =
+            disk::open_unless_in_use(path).map_err(StorageError::Io)?.ok_or(DatabaseError::DatabaseAlreadyOpen)?;
+        let path = disk::canonical(path).map_err(StorageError::Io)?;
+        let file =
+            Self { path, identity: OnceLock::new(), backend, header: Header::Unknown.into(), is_damaged: false.into() };
+        file.note_identity().map_err(StorageError::Io)?;
+        Ok(file)
+    }
+
+    /// From now on the files stay as after a kill, so that no commit spreads the damage.
+    pub(super) fn mark_damaged(&self) {
+        self.is_damaged.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn identity(&self) -> Option<Identity> {
         self.identity.get().copied().flatten()
     }
@@ -103,8 +125,14 @@ impl DatabaseFile {
         Ok(())
     }
 
-    /// Fails unless the next process would find this file under its path, as this process has written it.
+    /// Fails unless the file takes writes.
     pub(crate) fn verify(&self) -> Result<(), StoreError> {
+        self.verify_place()?;
+        if self.is_damaged() { Err(StoreError::Damaged) } else { Ok(()) }
+    }
+
+    /// Fails unless the next process would find this file under its path, as this process has written it.
+    pub(super) fn verify_place(&self) -> Result<(), StoreError> {
         let identity = disk::identity(&self.path)?;
         let header = &mut *self.header.lock().unpoisoned();
         if identity != self.identity() {
@@ -132,11 +160,11 @@ impl DatabaseFile {
         }
     }
 
-    /// Changes the file from this offset on, unless another file's content has taken its place.
+    /// Changes the file from this offset on, unless it is damaged, or another file's content has taken its place.
     fn change(&self, offset: u64, change: impl FnOnce() -> Result<(), BackendError>) -> Result<(), BackendError> {
         let header = &mut *self.header.lock().unpoisoned();
-        if !self.is_unchanged(header)? {
-            return Err(io::Error::other("the file was replaced").into());
+        if self.is_damaged() || !self.is_unchanged(header)? {
+            return Err(io::Error::other("the file is damaged, or was replaced").into());
         }
         let changed = change();
         disk::changed(&self.path);
@@ -159,14 +187,25 @@ impl StorageBackend for Backend {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let read = self.file.backend.read(offset, out);
-        // A damaged page number may lead beyond the end. After an error, redb would refuse every other page too. It rejects an empty
-        // page like any damaged one.
-        if read.is_err() && offset >= PAGE_SIZE && offset.saturating_add(out.len() as u64) > self.len()? {
-            let head = out.len().min(PAGE_SIZE as usize);
-            out[..head].fill(0);
+        let is_intact = match read {
+            _ if offset < PAGE_SIZE => true,
+            Ok(()) => pages::is_page(out),
+            // A damaged page number may lead beyond the end.
+            Err(_) => offset.saturating_add(out.len() as u64) <= self.len()?,
+        };
+        if is_intact {
+            return read;
+        }
+        // While redb opens a file, it verifies the pages of an unfinished commit itself.
+        if matches!(*self.file.header.lock().unpoisoned(), Header::Unknown) {
+            out[..1].fill(0);
             return Ok(());
         }
-        read
+        if std::thread::panicking() {
+            return Err(io::Error::other("a page is damaged").into());
+        }
+        // redb would panic over this page, which prints a message. After an error, it would refuse every other page too.
+        std::panic::resume_unwind(Box::new(StoreError::Damaged))
     }
 
     fn set_len(&self, length: u64) -> Result<(), BackendError> {

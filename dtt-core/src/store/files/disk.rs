@@ -130,6 +130,17 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Gives a file a second name. FAT, Android and the simulation refuse that.
+pub(crate) fn hard_link(original: &Path, link: &Path) -> io::Result<()> {
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    fs::hard_link(original, link)?;
+    changed(link);
+    Ok(())
+}
+
 /// Deletes a file whose content is stored elsewhere, so a leftover is harmless.
 pub(crate) fn remove(path: &Path) {
     #[cfg(feature = "simulation")]

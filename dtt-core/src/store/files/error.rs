@@ -3,6 +3,7 @@
 use std::{
     fmt,
     io::{self, ErrorKind},
+    panic::{AssertUnwindSafe, catch_unwind},
 };
 
 use redb::{DatabaseError, StorageError};
@@ -12,7 +13,14 @@ use crate::base::error::LOG_IS_LOCKED;
 /// Why something was not read or written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StoreError {
+    /// The file's structure is damaged, so the file has to be rebuilt.
     Damaged,
+    /// The file differs from the topic's index, which the writer or a rebuild may explain. The caller tries again between two commits.
+    Stale,
+    /// The repair has failed for this reason. The log can only be read until the next attempt.
+    Unrepaired(String),
+    /// A part is lost without which nothing can be rebuilt. The log never works again.
+    BeyondRepair,
     /// The file is no longer in its place. The log never works again.
     Replaced {
         was_suspended: bool,
@@ -23,7 +31,9 @@ pub(crate) enum StoreError {
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Damaged => "it is damaged",
+            Self::Damaged | Self::Stale => "it is damaged",
+            Self::Unrepaired(reason) => return write!(f, "it is damaged, and cannot be rebuilt: {reason}"),
+            Self::BeyondRepair => "it is damaged beyond repair; restore a backup, or delete the log's files",
             Self::Replaced { was_suspended: true } => {
                 "it was deleted or replaced while the node was suspended; close the topic, and join it again"
             }
@@ -36,6 +46,16 @@ impl fmt::Display for StoreError {
 }
 
 impl StoreError {
+    /// Whether the next process will find none of the log's messages.
+    pub(crate) fn is_final(&self) -> bool {
+        matches!(self, Self::Replaced { .. } | Self::BeyondRepair)
+    }
+
+    /// The error of a repair that has failed with this one.
+    pub(crate) fn of_repair(self) -> Self {
+        if let Self::Other(reason) = self { Self::Unrepaired(reason) } else { self }
+    }
+
     pub(crate) fn closed() -> Self {
         Self::Other("it is closed".to_owned())
     }
@@ -85,3 +105,8 @@ impl From<DatabaseError> for StoreError {
 }
 
 pub(crate) type Result<T> = std::result::Result<T, StoreError>;
+
+/// redb verifies its checksums only when it repairs a file, and may panic over a damaged page.
+pub(crate) fn catch_corruption<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(StoreError::Damaged))
+}

@@ -3,7 +3,6 @@
 use std::{
     collections::{HashMap, HashSet},
     fmt,
-    panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{
         Arc, Condvar, Mutex, RwLock, RwLockWriteGuard,
@@ -11,23 +10,32 @@ use std::{
     },
 };
 
+use tokio::sync::Notify;
+
 use super::{
     disk::{self, Identity},
-    error::{Result, StoreError},
-    salvage,
+    error::{Result, StoreError, catch_corruption},
+    rebuilding, salvage,
     schema::TopicNumber,
     tables::{SLACK_AFTER_TRIMMING, SLACK_AT_OPEN, Tables},
 };
 use crate::{
-    base::{error::Error, sync::Unpoisoned, task},
+    base::{error::Error, sync::Unpoisoned, task, time::Instant},
     store::{formats::redo_records::Head, timers},
     wire::LogKey,
 };
 
 /// The files that are open, each with its process and the topics that use it.
-type OpenFiles = Vec<(usize, Arc<Shared>, HashMap<TopicNumber, IsClosing>)>;
-/// Whether a topic will release its file without a further call.
-type IsClosing = Arc<AtomicBool>;
+type OpenFiles = Vec<(usize, Arc<Shared>, HashMap<TopicNumber, Arc<User>>)>;
+
+/// What the other topics of a file know of a topic.
+#[derive(Debug, Default)]
+struct User {
+    /// Whether it will release the file without a further call.
+    is_closing: AtomicBool,
+    /// Wakes its writer.
+    work: Arc<Notify>,
+}
 
 /// A file is closed with this lock held, so nobody opens it while it is still locked.
 static OPEN: Mutex<OpenFiles> = Mutex::new(Vec::new());
@@ -41,7 +49,10 @@ struct Shared {
     /// As the first topic has named it, and without symbolic links.
     given: PathBuf,
     path: PathBuf,
-    identity: Option<Identity>,
+    /// A rebuild changes it.
+    identity: Mutex<Option<Identity>>,
+    /// Why the last rebuild has failed, and when the next one is due.
+    failed_rebuild: Mutex<Option<(StoreError, Instant)>>,
     slot: RwLock<Slot>,
     /// How many callers wait to change the slot.
     waiting: AtomicUsize,
@@ -64,16 +75,11 @@ pub(crate) struct File {
     /// `None` while the topic has released the file.
     shared: Mutex<Option<Arc<Shared>>>,
     pub(crate) topic: TopicNumber,
-    is_closing: IsClosing,
+    user: Arc<User>,
 }
 
 pub(crate) fn problem(path: &Path, problem: impl fmt::Display) -> Error {
     Error::argument("log.path", format!("{}: {problem}", path.display()))
-}
-
-/// redb verifies its checksums only when it repairs a file, and may panic over a damaged page.
-pub(crate) fn catch_corruption<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(StoreError::Damaged))
 }
 
 /// Whether a path leads to a log that this or another process has open. Blocks.
@@ -92,15 +98,54 @@ impl Slot {
             Self::Failed(_) | Self::Closed => Err(StoreError::closed()),
         }
     }
+
+    fn is_damaged(&self) -> bool {
+        self.tables().is_ok_and(|tables| tables.database.file.is_damaged())
+    }
+
+    fn note_damage(&self, error: &StoreError) {
+        if let (StoreError::Damaged, Self::Open(tables)) = (error, self) {
+            tables.database.file.mark_damaged();
+        }
+    }
 }
 
 impl Shared {
+    fn open(path: &Path) -> Result<Self> {
+        let tables = Tables::open(path, path)?;
+        Ok(Self {
+            given: path.to_owned(),
+            path: tables.database.file.path.clone(),
+            identity: tables.database.file.identity().into(),
+            failed_rebuild: Mutex::default(),
+            slot: Slot::Open(tables.into()).into(),
+            waiting: AtomicUsize::new(0),
+        })
+    }
+
     fn is(&self, identity: Option<Identity>) -> bool {
-        self.identity == identity && !self.slot.try_read().is_ok_and(|slot| matches!(*slot, Slot::Replaced))
+        let slot = self.slot.try_read();
+        let is_same = *self.identity.lock().unpoisoned() == identity;
+        match slot {
+            Ok(slot) => is_same && !matches!(*slot, Slot::Replaced),
+            // A rebuild may just have put its new file in place.
+            Err(_) => is_same || identity.is_some() && disk::identity(&self.path).is_ok_and(|it| it == identity),
+        }
     }
 
     fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T>) -> Result<T> {
-        catch_corruption(|| work(self.slot.read().unpoisoned().tables()?))
+        let slot = self.slot.read().unpoisoned();
+        catch_corruption(|| work(slot.tables()?)).inspect_err(|error| slot.note_damage(error))
+    }
+
+    fn with_rebuild<T>(&self, work: impl Fn(&Tables) -> Result<T>) -> Result<T> {
+        match self.with(&work) {
+            Err(StoreError::Damaged) => {
+                self.rebuild(&mut self.exclusive())?;
+                self.with(work)
+            }
+            result => result,
+        }
     }
 
     fn exclusive(&self) -> RwLockWriteGuard<'_, Slot> {
@@ -113,8 +158,8 @@ impl Shared {
     /// Opens the tables of a slot that has failed.
     fn reopen(&self, slot: &mut Slot) -> Result<()> {
         if let Slot::Failed(head) = *slot {
-            let is_there = disk::identity(&self.path)? == self.identity;
-            let tables = is_there.then(|| catch_corruption(|| Tables::open(&self.path, &self.given))).transpose()?;
+            let is_there = disk::identity(&self.path)? == *self.identity.lock().unpoisoned();
+            let tables = is_there.then(|| self.following_file(|| Tables::open(&self.path, &self.given))).transpose()?;
             // The topics' indexes list what was committed up to `head`.
             let tables = tables.filter(|tables| tables.database.head().number >= head.number);
             *slot = tables.map_or(Slot::Replaced, |tables| Slot::Open(tables.into()));
@@ -122,45 +167,97 @@ impl Shared {
         slot.tables().map(drop)
     }
 
+    /// Does work that may put a rebuilt file in place, even if it fails afterward.
+    fn following_file<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let result = work();
+        if let identity @ Some(_) = disk::identity(&self.path)?
+            && result.as_ref().err() != Some(&REPLACED)
+        {
+            *self.identity.lock().unpoisoned() = identity;
+        }
+        result
+    }
+
+    /// Rebuilds the file if it was found damaged, and opens it. The damaged tables stay open for readers until that has succeeded.
+    fn rebuild(&self, slot: &mut Slot) -> Result<()> {
+        if slot.is_damaged() {
+            let database = &slot.tables()?.database;
+            let failed = &mut *self.failed_rebuild.lock().unpoisoned();
+            let began = Instant::now();
+            database.file.verify_place()?;
+            if let Some((error, _)) = failed.as_ref().filter(|(_, due)| began < *due) {
+                return Err(error.clone());
+            }
+            if let Err(error) = self.following_file(|| catch_corruption(|| rebuilding::rebuild(&database.file))) {
+                let backoff = (began.elapsed() * timers::REBUILD_BACKOFF_FACTOR).min(timers::MAX_REBUILD_BACKOFF);
+                *failed = Some((error.clone(), Instant::now() + backoff));
+                return Err(error);
+            }
+            let head = database.head();
+            replace(slot, Slot::Failed(head));
+        }
+        self.reopen(slot)
+    }
+
     fn close(&self) {
         let slot = &mut *self.exclusive();
-        let closed = self.reopen(slot).and_then(|()| catch_corruption(|| slot.tables()?.database.close()));
-        if let Err(error) = closed.and(replace(slot, Slot::Closed)) {
+        let mut close = || {
+            self.rebuild(slot)?;
+            catch_corruption(|| slot.tables()?.database.close()).inspect_err(|error| slot.note_damage(error))
+        };
+        let closed = close().or_else(|error| if error == StoreError::Damaged { close() } else { Err(error) });
+        replace(slot, Slot::Closed);
+        if let Err(error) = closed {
             tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
         }
     }
 }
 
 /// Dropping the tables commits, which may meet a damaged page.
-fn replace(slot: &mut Slot, new: Slot) -> Result<()> {
+fn replace(slot: &mut Slot, new: Slot) {
     let old = std::mem::replace(slot, new);
-    catch_corruption(|| {
+    let closed = catch_corruption(|| {
         drop(old);
         Ok(())
-    })
+    });
+    if let Err(error) = closed {
+        tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
+    }
 }
 
 impl File {
     /// Opens a file for the topic with this key. Blocks.
     pub(crate) fn open(path: &Path, key: &LogKey) -> Result<Self> {
-        Self::open_with(path, key, IsClosing::default())
+        Self::open_with(path, key, Arc::default())
     }
 
-    fn open_with(path: &Path, key: &LogKey, is_closing: IsClosing) -> Result<Self> {
+    fn open_with(path: &Path, key: &LogKey, user: Arc<User>) -> Result<Self> {
         let path = std::path::absolute(path)?;
-        let (shared, topic) = Self::share(&path, key, &is_closing)?;
-        Ok(Self { path, shared: Some(shared).into(), topic, is_closing })
+        let (shared, topic) = Self::share(&path, key, &user)?;
+        let file = Self { path, shared: Some(shared).into(), topic, user };
+        if file.open_topics()?.len() == 1
+            && let Err(error) = file.exclusively(|tables| tables.shrink(SLACK_AT_OPEN))
+        {
+            tracing::debug!(target: "dtt::topic", %error, "cannot compact the log");
+            file.recover();
+        }
+        Ok(file)
+    }
+
+    /// Notified when the file needs the topic's writer.
+    pub(crate) fn work(&self) -> Arc<Notify> {
+        self.user.work.clone()
     }
 
     pub(crate) fn announce_closing(&self) {
-        self.is_closing.store(true, Ordering::Relaxed);
+        self.user.is_closing.store(true, Ordering::Relaxed);
     }
 
     /// Opens the file again after [`File::release`]. Blocks.
     pub(crate) fn reopen(&self, key: &LogKey) -> Result<()> {
         let replaced = StoreError::Replaced { was_suspended: true };
         disk::identity(&self.path)?.ok_or(replaced.clone())?;
-        let again = Self::open_with(&self.path, key, self.is_closing.clone())?;
+        let again = Self::open_with(&self.path, key, self.user.clone())?;
         if again.topic != self.topic {
             again.release();
             return Err(replaced);
@@ -177,30 +274,21 @@ impl File {
         self.shared().is_err()
     }
 
-    fn share(path: &Path, key: &LogKey, is_closing: &IsClosing) -> Result<(Arc<Shared>, TopicNumber)> {
+    fn share(path: &Path, key: &LogKey, user: &Arc<User>) -> Result<(Arc<Shared>, TopicNumber)> {
         let process = task::id();
         let mut open = OPEN.lock().unpoisoned();
         loop {
             let identity = disk::identity(path)?;
             let Some((_, shared, topics)) = open.iter_mut().find(|it| it.0 == process && it.1.is(identity)) else {
-                let (tables, topic) = catch_corruption(|| {
-                    let mut tables = Tables::open(path, path)?;
-                    tables.shrink(SLACK_AT_OPEN)?;
-                    tables.topic(key).map(|topic| (tables, topic))
-                })?;
-                let shared = Arc::new(Shared {
-                    given: path.to_owned(),
-                    path: tables.database.file.path.clone(),
-                    identity: tables.database.file.identity(),
-                    slot: Slot::Open(tables.into()).into(),
-                    waiting: AtomicUsize::new(0),
-                });
-                open.push((process, shared.clone(), [(topic, is_closing.clone())].into()));
+                let shared = Arc::new(Shared::open(path)?);
+                let topic = shared.with_rebuild(|tables| tables.topic(key));
+                let topic = topic.inspect_err(|_| replace(&mut shared.exclusive(), Slot::Closed))?;
+                open.push((process, shared.clone(), [(topic, user.clone())].into()));
                 return Ok((shared, topic));
             };
-            let topic = shared.with(|tables| tables.topic(key))?;
-            let Some(other_is_closing) = topics.get(&topic).cloned() else {
-                topics.insert(topic, is_closing.clone());
+            let topic = shared.with_rebuild(|tables| tables.topic(key))?;
+            let Some(other) = topics.get(&topic).cloned() else {
+                topics.insert(topic, user.clone());
                 return Ok((shared.clone(), topic));
             };
             let shared = shared.clone();
@@ -210,7 +298,7 @@ impl File {
             let waited;
             (open, waited) = RELEASED.wait_timeout_while(open, timers::LOG_RELEASE_WAIT, is_taken).unpoisoned();
             // Two logs that both close must not wait for each other for good.
-            let keeps_waiting = other_is_closing.load(Ordering::Relaxed) && !is_closing.load(Ordering::Relaxed);
+            let keeps_waiting = other.is_closing.load(Ordering::Relaxed) && !user.is_closing.load(Ordering::Relaxed);
             if waited.timed_out() && !keeps_waiting {
                 return Err(StoreError::in_use());
             }
@@ -236,9 +324,36 @@ impl File {
     /// Uses the tables, and logs the reason of a failure. Blocks.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T>) -> Result<T> {
         let result = self.shared().and_then(|shared| shared.with(work));
-        result.inspect_err(
-            |error| tracing::debug!(target: "dtt::topic", path = %self.path.display(), %error, "log access failed"),
-        )
+        if let Err(error) = &result {
+            tracing::debug!(target: "dtt::topic", path = %self.path.display(), %error, "log access failed");
+            if *error == StoreError::Damaged {
+                self.user.work.notify_one();
+            }
+        }
+        result
+    }
+
+    /// Uses the tables, and again after a rebuild if they prove damaged. That suffices for work that does not rely on the index. Blocks.
+    pub(crate) fn with_rebuild<T>(&self, work: impl Fn(&Tables) -> Result<T>) -> Result<T> {
+        match self.with(&work) {
+            Err(StoreError::Damaged) => self.rebuild_if_damaged().and_then(|()| self.with(work)),
+            result => result,
+        }
+    }
+
+    /// Leaves the tables open, and ready for writes. Blocks.
+    pub(crate) fn rebuild_if_damaged(&self) -> Result<()> {
+        let own = self.shared()?;
+        if !own.slot.read().unpoisoned().is_damaged() {
+            return self.ensure_open();
+        }
+        own.rebuild(&mut own.exclusive())?;
+        // Each topic has to find out what it has lost.
+        let open = OPEN.lock().unpoisoned();
+        for user in open.iter().filter(|it| Arc::ptr_eq(&it.1, &own)).flat_map(|it| it.2.values()) {
+            user.work.notify_one();
+        }
+        Ok(())
     }
 
     /// Whether a long use of the tables should end, since it holds up closing or reopening them.
@@ -246,16 +361,17 @@ impl File {
         self.shared().map_or(true, |shared| shared.waiting.load(Ordering::Relaxed) > 0)
     }
 
-    /// Closes the tables after a failed write. [`File::ensure_open`] opens them again. Blocks.
+    /// Closes the tables after a failed write, unless they wait for a rebuild. [`File::ensure_open`] opens them again. Blocks.
     pub(crate) fn fail(&self) {
         let Ok(shared) = self.shared() else { return };
         let slot = &mut *shared.exclusive();
         if let Slot::Open(tables) = slot {
-            let is_replaced = tables.database.file.verify() == Err(REPLACED);
-            let next = if is_replaced { Slot::Replaced } else { Slot::Failed(tables.database.head()) };
-            if let Err(error) = replace(slot, next) {
-                tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
-            }
+            let next = match tables.database.file.verify() {
+                Err(StoreError::Damaged) => return,
+                Err(StoreError::Replaced { .. }) => Slot::Replaced,
+                _ => Slot::Failed(tables.database.head()),
+            };
+            replace(slot, next);
         }
     }
 
@@ -275,9 +391,10 @@ impl File {
         if is_open { Ok(()) } else { shared.reopen(&mut shared.exclusive()) }
     }
 
-    /// Deletes the topic's messages, and compacts the file. Blocks.
+    /// Deletes the topic's messages, also the original of a rebuild, and compacts the file. Blocks.
     pub(crate) fn delete(&self) -> Result<()> {
         self.with(|tables| tables.delete(&self.topic))?;
+        disk::remove(&rebuilding::original_path(&self.shared()?.path));
         self.exclusively(|tables| tables.database.compact())
     }
 
@@ -288,10 +405,9 @@ impl File {
 
     fn exclusively(&self, work: impl FnOnce(&mut Tables) -> Result<()>) -> Result<()> {
         let shared = self.shared()?;
-        catch_corruption(|| match &mut *shared.exclusive() {
-            Slot::Open(tables) => work(tables),
-            slot => slot.tables().map(drop),
-        })
+        let slot = &mut *shared.exclusive();
+        let Slot::Open(tables) = slot else { return slot.tables().map(drop) };
+        catch_corruption(|| work(tables)).inspect_err(|error| slot.note_damage(error))
     }
 
     /// Releases the file, which closes with its last topic. Blocks.

@@ -2,6 +2,7 @@
 //!
 //! `File` is a topic's share of a `Database`, which owns the redo log, and recovers from it.
 
+pub(super) mod copying;
 pub(super) mod database;
 pub(super) mod database_file;
 pub(crate) mod disk;
@@ -14,4 +15,5 @@ mod redo;
 pub(super) mod salvage;
 pub(super) mod schema;
 pub(super) mod side_file;
+pub(super) mod snapshot;
 pub(super) mod tables;

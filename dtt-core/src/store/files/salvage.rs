@@ -22,7 +22,7 @@ pub(crate) enum Salvage {
     Entries(Vec<(u64, Vec<u8>)>),
     /// A journal's file, and the id that the database had for it.
     Journal { expected: Option<FileId>, file: Vec<u8> },
-    /// Sealed rows of values from behind the damage in a redo log.
+    /// Sealed rows of values from behind the damage in a redo log, or in the database.
     Values(Vec<Vec<u8>>),
 }
 

@@ -59,6 +59,14 @@ pub(crate) type IndexKey = (Name, u64);
 pub(crate) enum Record {
     Runs = 1,
     Progress = 2,
+    /// Empty. The file was rebuilt, and the topic's index was not compared with its entries since.
+    Rebuilt = 3,
+}
+
+impl Record {
+    pub(crate) fn key(self, topic: &TopicNumber) -> Vec<u8> {
+        key(&[topic, &[self as u8]])
+    }
 }
 
 /// The first byte of a key in the table of records.
@@ -87,9 +95,9 @@ pub(crate) enum Change {
 /// Sets or deletes a row of any table.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RowChange {
-    table: String,
-    key: Vec<u8>,
-    value: Option<Vec<u8>>,
+    pub(super) table: String,
+    pub(super) key: Vec<u8>,
+    pub(super) value: Option<Vec<u8>>,
 }
 
 impl RowChange {
@@ -98,9 +106,17 @@ impl RowChange {
         Self { value, ..Self::removal(key(&[&[kind as u8], &key(parts)])) }
     }
 
+    pub(crate) fn new(table: Table, key: Vec<u8>, value: Option<Vec<u8>>) -> Self {
+        Self { table: table.name().to_owned(), key, value }
+    }
+
+    pub(crate) fn position(topic: &TopicNumber, index_key: &IndexKey, position: u64) -> Self {
+        Self::new(POSITIONS, encode_index_key(topic, index_key), Some(position.to_be_bytes().to_vec()))
+    }
+
     /// Deletes the record with a key that [`rows`] has returned.
     pub(crate) fn removal(key: Vec<u8>) -> Self {
-        Self { table: RECORDS.name().to_owned(), key, value: None }
+        Self::new(RECORDS, key, None)
     }
 }
 
@@ -176,6 +192,10 @@ pub(crate) fn position_of(entry_key: &[u8]) -> u64 {
     last_number(entry_key.get(..12).unwrap_or_default())
 }
 
+pub(crate) fn part_of(entry_key: &[u8]) -> usize {
+    entry_key.get(12..).and_then(<[u8]>::first_chunk).map_or(0, |part| u16::from_be_bytes(*part).into())
+}
+
 /// The last 8 bytes of a key or a value.
 pub(crate) fn last_number(bytes: &[u8]) -> u64 {
     bytes.last_chunk().map_or(0, |last| u64::from_be_bytes(*last))
@@ -194,6 +214,12 @@ pub(crate) fn mark_closed(writing: &WriteTransaction) -> Result<()> {
     let format = if writing.open_table(RECORDS)?.is_empty()? { format::CLOSED } else { format::CLOSED_WITH_RECORDS };
     writing.open_table(METADATA)?.insert(FORMAT, &[format][..])?;
     Ok(())
+}
+
+/// Whether a table can have a key of this length. The keys of entries fit no other table.
+pub(crate) fn fits(table: &str, key: &[u8]) -> bool {
+    let lengths: [(Table, &[usize]); 3] = [(ENTRIES, &[12, 14]), (POSITIONS, &[28]), (SESSIONS, &[20, 21])];
+    lengths.iter().all(|(known, lengths)| known.name() != table || lengths.contains(&key.len()))
 }
 
 /// Whether a row is about this very file, so that a backup must not have it.
@@ -281,7 +307,7 @@ impl Changes {
         let metadata = [self.metadata.bytes.to_be_bytes(), self.metadata.horizon.to_be_bytes()];
         table.insert(&topic[..], metadata.as_flattened())?;
         for (record, sealed) in &self.records {
-            table.insert(&key(&[topic, &[*record as u8]])[..], &sealed[..])?;
+            table.insert(&record.key(topic)[..], &sealed[..])?;
         }
         Ok(())
     }

@@ -1,19 +1,21 @@
 //! Reads and writes the rows of a log's topics. Every call waits for the disk.
 
-use std::{ops::RangeInclusive, path::Path};
+use std::path::Path;
 
-use redb::{ReadOnlyTable, ReadableTable, ReadableTableMetadata};
+use redb::{ReadableTable, ReadableTableMetadata};
 
 use super::{
     database::Database,
-    error::Result,
+    disk,
+    error::{Result, StoreError, catch_corruption},
+    rebuilding,
     schema::{
-        self, Change, Changes, ENTRIES, IndexKey, Kind, METADATA, Metadata, Name, PIECES, POSITIONS, PieceChanges,
-        RECORDS, Record, SESSIONS, TOPICS, TopicNumber, encode_index_key, entry_key, key, last_number, position_of,
-        prefix_end,
+        self, Change, Changes, ENTRIES, Kind, METADATA, Metadata, Name, PIECES, PieceChanges, RECORDS, Record,
+        SESSIONS, TOPICS, TopicNumber, encode_index_key, key, last_number, position_of, prefix_end,
     },
+    snapshot::{OnMismatch, Snapshot},
 };
-use crate::{store::formats::frames::FileId, wire::LogKey};
+use crate::{base::ranges::Ranges, store::formats::frames::FileId, wire::LogKey};
 
 /// A file is compacted if it exceeds this multiple of its content by more than a slack.
 const COMPACTION_RATIO: u64 = 3;
@@ -26,17 +28,17 @@ pub(crate) struct Tables {
     pub(crate) database: Database,
 }
 
-/// A read transaction on one topic.
-pub(crate) struct Snapshot {
-    topic: TopicNumber,
-    entries: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    index_keys: ReadOnlyTable<&'static [u8], &'static [u8]>,
-}
-
 impl Tables {
     /// Makes the file if there is none. `given` is the path that the program has named.
     pub(crate) fn open(path: &Path, given: &Path) -> Result<Self> {
-        Ok(Self { database: Database::open(path, given)? })
+        if disk::identity(path)?.is_some() {
+            rebuilding::while_locked(path, rebuilding::rebuild_if_damaged)?;
+        }
+        let open = || catch_corruption(|| Ok(Self { database: Database::open(path, given)? }));
+        match open() {
+            Err(StoreError::Damaged) => rebuilding::while_locked(path, rebuilding::rebuild).and_then(|()| open()),
+            opened => opened,
+        }
     }
 
     /// Compacts the file if most of it is free space.
@@ -77,10 +79,6 @@ impl Tables {
         for number in named.into_iter().chain(schema::topics(&reading)?) {
             let sealed = metadata.get(&key(&[&number, &progress])[..])?;
             if sealed.is_some_and(|sealed| log_key.open(&progress, sealed.value()).is_some()) {
-                if Some(number) != named {
-                    let path = self.database.file.path.display();
-                    tracing::warn!(target: "dtt::topic", "the log {path} has a damaged table of topics");
-                }
                 return Ok(number);
             }
         }
@@ -123,15 +121,25 @@ impl Tables {
 
     pub(crate) fn record(&self, topic: &TopicNumber, record: Record) -> Result<Option<Vec<u8>>> {
         let metadata = self.database.begin_read()?.open_table(METADATA)?;
-        Ok(metadata.get(&key(&[topic, &[record as u8]])[..])?.map(|sealed| sealed.value().to_vec()))
+        Ok(metadata.get(&record.key(topic)[..])?.map(|sealed| sealed.value().to_vec()))
     }
 
-    pub(crate) fn snapshot(&self, topic: &TopicNumber) -> Result<Snapshot> {
-        let reading = self.database.begin_read()?;
-        Ok(Snapshot {
-            topic: *topic,
-            entries: reading.open_table(ENTRIES)?,
-            index_keys: reading.open_table(POSITIONS)?,
+    pub(crate) fn snapshot(&self, topic: &TopicNumber, on_mismatch: OnMismatch) -> Result<Snapshot> {
+        Snapshot::new(&self.database.begin_read()?, *topic, on_mismatch)
+    }
+
+    /// Deletes each row of a topic's entries that is no part of an entry at these positions.
+    pub(crate) fn retain_entries(&self, topic: &TopicNumber, positions: &Ranges) -> Result<()> {
+        let mut next_part = None;
+        let is_kept = |key: &[u8], bytes: &[u8]| {
+            let position = position_of(key);
+            let part = schema::part_of(key);
+            let is_kept = positions.contains(position) && (part == 0 || next_part == Some((position, part)));
+            next_part = (is_kept && bytes.len() == schema::PART_BYTES).then_some((position, part + 1));
+            is_kept
+        };
+        self.database.checkpoint(|writing| {
+            Ok(writing.open_table(ENTRIES)?.retain_in(&topic[..]..&prefix_end(topic)[..], is_kept)?)
         })
     }
 
@@ -178,87 +186,5 @@ impl Tables {
 
     pub(crate) fn delete(&self, topic: &TopicNumber) -> Result<()> {
         self.database.checkpoint(|writing| schema::delete(writing, topic))
-    }
-}
-
-impl Snapshot {
-    /// The first position and the last one.
-    pub(crate) fn bounds(&self) -> Result<Option<(u64, u64)>> {
-        let mut all = self.entries.range(&self.topic[..]..&prefix_end(&self.topic)[..])?;
-        let [first, last] = [all.next(), all.next_back()].map(|row| row.transpose());
-        let [first, last] = [first?, last?].map(|row| row.map(|(key, _)| position_of(key.value())));
-        Ok(first.map(|first| (first, last.unwrap_or(first))))
-    }
-
-    /// The sealed entries at these positions, as long as `more` wants them. redb verifies no checksum here, so one key outside the range
-    /// may be damaged, and only the second in a row ends it.
-    pub(crate) fn read(&self, positions: RangeInclusive<u64>, mut more: impl FnMut(u64, &[u8]) -> bool) -> Result<()> {
-        let (first, last) =
-            (entry_key(&self.topic, *positions.start(), 0), entry_key(&self.topic, *positions.end(), 0));
-        let (end, mut position, mut sealed, mut was_past) = (prefix_end(&last), None, Vec::new(), false);
-        for row in self.entries.range(&first[..]..)? {
-            let (key, part) = row?;
-            let is_past = key.value() >= &end[..];
-            if std::mem::replace(&mut was_past, is_past) && is_past {
-                break;
-            }
-            if is_past || key.value() < &first[..] {
-                continue;
-            }
-            let next = position_of(key.value());
-            if let Some(whole) = position.replace(next).filter(|position| *position != next) {
-                if !more(whole, &sealed) {
-                    return Ok(());
-                }
-                sealed.clear();
-            }
-            sealed.extend_from_slice(part.value());
-            // Only a full part may have a successor. The next row may lie in a damaged page, which must not cost this entry.
-            if part.value().len() != schema::PART_BYTES {
-                if !more(next, &sealed) {
-                    return Ok(());
-                }
-                position = None;
-                sealed.clear();
-            }
-        }
-        position.into_iter().for_each(|position| _ = more(position, &sealed));
-        Ok(())
-    }
-
-    /// The position of the `count`th entry with at least `size` bytes, counted backwards from `last`, or that of the first one.
-    pub(crate) fn count_back(&self, last: u64, count: usize, size: usize) -> Result<Option<u64>> {
-        let (end, mut found, mut left) = (entry_key(&self.topic, last, 0), None, count);
-        for row in self.entries.range(&self.topic[..]..=&end[..])?.rev() {
-            if left == 0 {
-                break;
-            }
-            let (key, sealed) = row?;
-            if key.value().len() == end.len() && sealed.value().len() >= size {
-                (found, left) = (Some(position_of(key.value())), left - 1);
-            }
-        }
-        Ok(found)
-    }
-
-    /// The position of a message.
-    pub(crate) fn position(&self, index_key: &IndexKey) -> Result<Option<u64>> {
-        Ok(self
-            .index_keys
-            .get(&encode_index_key(&self.topic, index_key)[..])?
-            .map(|position| last_number(position.value())))
-    }
-
-    /// The index keys of a position. This scans the topic's whole index.
-    pub(crate) fn index_keys_of(&self, position: u64) -> Result<Vec<IndexKey>> {
-        let mut found = Vec::new();
-        for index_key in self.index_keys.range(&self.topic[..]..&prefix_end(&self.topic)[..])? {
-            let (key, at) = index_key?;
-            let name = key.value().get(size_of::<TopicNumber>()..).and_then(|rest| rest.first_chunk());
-            found.extend(
-                name.filter(|_| last_number(at.value()) == position).map(|name| (*name, last_number(key.value()))),
-            );
-        }
-        Ok(found)
     }
 }

@@ -25,6 +25,13 @@ const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
 /// No row of a log needs a page above 4 KiB shifted by this, which is 256 MiB.
 const MAX_ORDER: u64 = 16;
+/// The same for a part of an entry, and for a retained value.
+const MAX_SCANNED_ORDER: u64 = 5;
+
+/// Whether bytes begin like a page of a tree.
+pub fn is_page(bytes: &[u8]) -> bool {
+    matches!(bytes.first(), Some(&(LEAF | BRANCH)))
+}
 
 /// The bytes of a file.
 pub trait Source {
@@ -49,6 +56,8 @@ struct Pointer {
 /// A B-tree. A size is `None` if it varies from row to row.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Tree {
+    /// The number of rows of a table.
+    pub length: u64,
     root: Option<Pointer>,
     key_size: Option<usize>,
     value_size: Option<usize>,
@@ -67,6 +76,8 @@ pub struct Walk {
 #[derive(Debug)]
 pub struct Commit<S> {
     source: S,
+    /// Whether redb relies on the commit. Otherwise it verifies the whole file, and makes its own tables anew.
+    pub is_trusted: bool,
     region_header_pages: u64,
     region_data_pages: u64,
     /// Each has the definitions of tables: those of the log, and those of redb.
@@ -75,7 +86,7 @@ pub struct Commit<S> {
 }
 
 impl<S: Source> Commit<S> {
-    /// `None` if redb would not trust the commit. It then refuses the file, or verifies all of it and makes its own tables anew.
+    /// `None` if the header is damaged, or of another format.
     pub fn read(source: S) -> io::Result<Option<Self>> {
         let header = source.read(0..(PREAMBLE + 2 * COMMIT) as u64)?;
         Ok(header.and_then(|header| Self::parse(source, &header)))
@@ -87,13 +98,14 @@ impl<S: Source> Commit<S> {
         let (checked, checksum) = commit.split_last_chunk()?;
         let is_intact = XxHash3_128::oneshot(checked) == u128::from_le_bytes(*checksum);
         let is_known = commit[0] == FORMAT && u32_at(header, 12)? as u64 == PAGE_SIZE;
-        if !is_intact || !is_known || flags & TWO_PHASE_COMMIT == 0 {
+        if !is_intact || !is_known {
             return None;
         }
         let tree =
             |has_root: u8, at: usize| Tree { root: root_at(commit, at).filter(|_| has_root != 0), ..Tree::default() };
         Some(Self {
             source,
+            is_trusted: flags & TWO_PHASE_COMMIT != 0,
             region_header_pages: u32_at(header, 16)? as u64,
             region_data_pages: u32_at(header, 20)? as u64,
             user_tables: tree(commit[1], 8),
@@ -131,22 +143,53 @@ impl<S: Source> Commit<S> {
         walk: &mut Walk,
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
+        let is_intact = self.pages(tree, |page| {
+            walk.pages.push(page.place);
+            page.rows.into_iter().try_for_each(|(key, value)| visit(key, value))
+        })?;
+        walk.has_damage |= !is_intact;
+        Ok(())
+    }
+
+    /// Visits each page that can be read. Returns whether the whole tree is intact.
+    pub fn pages<E: From<io::Error>>(
+        &self,
+        tree: Tree,
+        mut visit: impl FnMut(Page<'_>) -> Result<(), E>,
+    ) -> Result<bool, E> {
         let mut pending = Vec::from_iter(tree.root);
-        let mut visited = HashSet::new();
+        // Only a damaged page can lead in a circle, so the memory does not grow with the intact ones.
+        let mut damaged = HashSet::new();
+        let mut is_intact = true;
         while let Some(pointer) = pending.pop() {
-            // A damaged page number may lead in a circle.
-            let place = self.place_of(pointer.number).filter(|place| visited.insert(place.start));
-            let bytes = place.clone().map(|place| self.source.read(place)).transpose()?.flatten();
-            let Some(page) = bytes.as_ref().and_then(|bytes| Page::parse(bytes, &tree)) else {
-                walk.has_damage = true;
+            let place = self.place_of(pointer.number).unwrap_or_default();
+            let bytes = self.source.read(place.clone())?.unwrap_or_default();
+            let Some(mut page) = Page::parse(&bytes, &tree) else {
+                is_intact = false;
                 continue;
             };
-            walk.pages.extend(place);
-            walk.has_damage |= XxHash3_128::oneshot(page.used) != pointer.checksum;
-            pending.extend(page.children.iter().rev());
-            for (key, value) in page.rows {
-                visit(key, value)?;
+            page.is_intact = XxHash3_128::oneshot(page.used) == pointer.checksum;
+            is_intact &= page.is_intact;
+            if page.is_intact || damaged.insert(place.start) {
+                pending.extend(page.children.iter().rev());
+                visit(Page { place, ..page })?;
             }
+        }
+        Ok(is_intact)
+    }
+
+    /// Visits the rows of all that looks like a leaf, in the whole file. That finds the leaves below a lost branch, but also freed ones.
+    pub fn scan<E: From<io::Error>>(&self, mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>) -> Result<(), E> {
+        let mut start = PAGE_SIZE;
+        while let Some(kind) = self.source.read(start..start + 1)? {
+            for order in (0..=MAX_SCANNED_ORDER).filter(|_| kind == [LEAF]) {
+                let bytes = self.source.read(start..start + (PAGE_SIZE << order))?.unwrap_or_default();
+                if let Some(page) = Page::parse(&bytes, &Tree::default()) {
+                    page.rows.into_iter().try_for_each(|(key, value)| visit(key, value))?;
+                    break;
+                }
+            }
+            start += PAGE_SIZE;
         }
         Ok(())
     }
@@ -162,11 +205,15 @@ impl<S: Source> Commit<S> {
 }
 
 /// A leaf has rows, and a branch has children.
-#[derive(Default)]
-struct Page<'a> {
+#[derive(Debug, Default)]
+pub struct Page<'a> {
+    place: Range<u64>,
+    /// Whether it has the checksum that its parent has of it.
+    pub is_intact: bool,
     /// The bytes that the checksum covers.
     used: &'a [u8],
-    rows: Vec<(&'a [u8], &'a [u8])>,
+    /// Keys with their values.
+    pub rows: Vec<(&'a [u8], &'a [u8])>,
     children: Vec<Pointer>,
 }
 
@@ -236,6 +283,7 @@ fn ranges(
 fn parse_definition(bytes: &[u8]) -> Option<Tree> {
     let is_set = |at: usize| bytes.get(at).is_some_and(|flag| *flag != 0);
     Some(Tree {
+        length: u64::from_le_bytes(array_at(bytes, 1)?),
         root: Some(root_at(bytes, 10)?).filter(|_| is_set(9)),
         key_size: Some(u32_at(bytes, 43)?).filter(|_| is_set(42)),
         value_size: Some(u32_at(bytes, 48)?).filter(|_| is_set(47)),

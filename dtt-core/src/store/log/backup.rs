@@ -18,17 +18,15 @@ use crate::{
         weak_map::WeakMap,
     },
     store::files::{
+        copying::{BATCH_BYTES, Copier, OnConflict},
         database::{self, Database},
         disk,
-        error::{Result, StoreError},
-        file::{self, catch_corruption},
+        error::{Result, StoreError, catch_corruption},
+        file,
         schema::{self, Change, TopicNumber},
         side_file::beside,
     },
 };
-
-/// The copy is committed after so many bytes. That bounds its memory, and how long the log's own fsync waits behind it.
-const BATCH_BYTES: usize = if cfg!(test) { 16 << 10 } else { 8 << 20 };
 
 /// Follows the name of a backup in that of its unfinished copy. A random part follows.
 const PARTIAL: &str = ".partial";
@@ -69,7 +67,9 @@ pub(crate) async fn copy_into(log: &Arc<Log>, path: &Path) -> error::Result<()> 
         let goes_on = || if canceled.is_cancelled() { Err(StoreError::closed()) } else { Ok(()) };
         let open = log.file.open_topics()?;
         log.file.ensure_open()?;
-        log.file.with(|tables| copy_tables(&tables.database, &copy, |it| !is_flushed || !open.contains(it), goes_on))
+        log.file.with_rebuild(|tables| {
+            copy_tables(&tables.database, &copy, |it| !is_flushed || !open.contains(it), goes_on)
+        })
     };
     let written = task::blocking(write).await.ok_or(Error::Closed("the topic"))?;
     written.map_err(|problem| Error::System(format!("the log cannot be copied: {problem}")))
@@ -131,7 +131,7 @@ fn write_partial(log: &Log, partial: &Path, canceled: &CancellationToken) -> Res
         true => Err(StoreError::Other("the log was closed, suspended or reopened meanwhile".to_owned())),
         false => Ok(()),
     };
-    log.file.with(|tables| copy_tables(&tables.database, &copy, |topic| !open.contains(topic), goes_on))?;
+    log.file.with_rebuild(|tables| copy_tables(&tables.database, &copy, |topic| !open.contains(topic), goes_on))?;
     drop(copy);
     // A process that has deleted the file may have made an empty one of its name by asking for its lock.
     if disk::identity(partial)? == copy_file.identity() {
@@ -150,33 +150,19 @@ fn copy_tables(
 ) -> Result<()> {
     let journals = source.salvage_journals(is_idle)?;
     let reading = source.begin_read()?;
+    let mut copier = Copier::new(copy);
     for table in reading.list_tables()? {
-        let definition = TableDefinition::<&[u8], &[u8]>::new(table.name());
-        let original = reading.open_table(definition)?;
-        let (mut rows, mut has_more) = (original.iter()?, true);
-        while has_more {
-            let writing = copy.begin_write()?;
-            let (mut copied, mut bytes) = (writing.open_table(definition)?, 0);
-            for row in &mut rows {
-                goes_on()?;
-                let (key, value) = row?;
-                if !schema::describes_side_files(table.name(), key.value()) {
-                    copied.insert(key.value(), value.value())?;
-                }
-                bytes += key.value().len() + value.value().len();
-                if bytes >= BATCH_BYTES {
-                    break;
-                }
+        for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table.name()))?.iter()? {
+            goes_on()?;
+            let (key, value) = row?;
+            if !schema::describes_side_files(table.name(), key.value()) {
+                copier.insert(table.name(), key.value(), value.value(), OnConflict::Replace)?;
             }
-            has_more = bytes >= BATCH_BYTES;
-            drop(copied);
-            writing.commit()?;
         }
     }
     // The pages that were read are another file's if the log was overwritten meanwhile.
     source.file.verify()?;
-    let mut writing = copy.begin_write()?;
-    writing.set_quick_repair(true);
+    let writing = copier.finish()?;
     Change::Rows(journals.iter().map(|(topic, journal)| journal.row(topic)).collect()).apply(&writing)?;
     schema::mark_closed(&writing)?;
     Ok(writing.commit()?)

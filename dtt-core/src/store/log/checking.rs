@@ -1,7 +1,7 @@
 //! Reads a whole log, and says what is wrong with it.
 
 use super::reading::LogReader;
-use crate::store::{memory::entry::Entry, proto::Session};
+use crate::store::memory::entry::Entry;
 
 /// Not for programs: what `dtt log check` reports. A log is healthy if nothing is missing and it has no problems.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,8 +59,7 @@ pub(crate) async fn check(reader: &LogReader) -> LogCheck {
         check.trimmed = check.trimmed.saturating_add(session.trimmed.count());
     }
     // What was lost would be trimmed by now if a later entry is.
-    let trimmed = state.held.sessions.values().filter_map(Session::trimmed_at).fold(state.progress.forgotten, u64::max);
-    let loss = state.progress.loss.as_ref().filter(|(position, _)| trimmed <= *position);
+    let loss = state.progress.loss.as_ref().filter(|(position, _)| state.last_removed() <= *position);
     check.problems.extend(loss.map(|(_, reason)| format!("messages may be lost: {reason}")));
     check
 }

@@ -1,7 +1,7 @@
 //! A topic's messages and values on disk, in the order of their delivery.
 //!
 //! `Log` has the index and the entries that wait for the disk. `Writer` commits them, `LogReader` reads them by cursor and by number,
-//! `trimming` enforces the limits, and `Recovery` loads what the files have.
+//! `trimming` enforces the limits, `Recovery` loads what the files have, and `repair` responds to a damaged file.
 
 mod backup;
 mod checking;
@@ -15,6 +15,7 @@ mod partial;
 mod reading;
 mod records;
 mod recovery;
+mod repair;
 mod replicated;
 mod retention;
 mod serving;

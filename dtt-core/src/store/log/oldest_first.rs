@@ -16,7 +16,7 @@ use crate::{
         timeline::Millis,
     },
     store::{
-        files::{error::StoreError, tables::Snapshot},
+        files::{error::StoreError, snapshot::Snapshot},
         memory::entry::Stored,
         proto::Session,
     },
@@ -69,7 +69,7 @@ impl OldestFirst {
         let log = &reader.log;
         while let Some(Reverse(head @ Head { id, number, .. })) = self.heads.pop() {
             if head.position.is_none()
-                && let position @ Some(_) = snapshot.position(&(log.name_of(&id), number))?
+                && let position @ Some(_) = reader.position_of(snapshot, id, number)?
             {
                 self.heads.push(Reverse(Head { position, ..head }));
                 continue;
@@ -78,7 +78,7 @@ impl OldestFirst {
                 self.push(id, session, number + 1);
             }
             if let Some(position) = head.position
-                && let Some(message) = reader.message_at(snapshot, position)?.filter(|it| it.id() == Some((id, number)))
+                && let Some(message) = reader.expect_message(snapshot, id, number, position)?
             {
                 self.reached = Some(head.published);
                 return Ok(Some((position, message)));

@@ -4,11 +4,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::topic_log::Log;
 use crate::{
-    base::{ids::SessionId, task},
+    base::{ids::SessionId, sync::Unpoisoned, task},
     store::{
-        files::{error::StoreError, file::catch_corruption, tables::Snapshot},
+        files::{
+            error::StoreError,
+            schema::Record,
+            snapshot::{OnMismatch, Snapshot},
+        },
         memory::entry::{Entry, SEAL_OVERHEAD, Stored},
-        proto::Session,
     },
     wire::v2::Envelope,
 };
@@ -21,6 +24,13 @@ const MAX_BYTES: usize = 1 << 20;
 const MIN_MESSAGE: usize = SEAL_OVERHEAD + Envelope::UNSIGNED_OVERHEAD;
 
 type Found = BTreeMap<u64, Option<Entry>>;
+
+/// What the file has at a position.
+enum Lookup {
+    Intact(Entry),
+    Damaged,
+    Absent,
+}
 
 /// The result of one read.
 #[derive(Debug)]
@@ -113,12 +123,38 @@ impl LogReader {
         Some(first.map_or(last, |first| first - 1))
     }
 
-    /// Blocks.
+    /// Reads the file, and again after its repair if it proves damaged. Blocks, and must not be called within a step of the writer.
     pub(super) fn in_snapshot<T>(
         &self,
+        mut read: impl FnMut(&Snapshot) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        match self.in_snapshot_once(OnMismatch::Retry, &mut read) {
+            Err(StoreError::Damaged | StoreError::Stale) => {}
+            result => return result,
+        }
+        let _no_commit = self.log.step.lock().unpoisoned();
+        self.log.work.notify_one();
+        if !self.log.is_unrepaired() {
+            match self.log.with_repair(|| self.in_snapshot_once(OnMismatch::Rebuild, &mut read)) {
+                Err(StoreError::Unrepaired(_)) => self.log.file.recover(),
+                result => return result,
+            }
+        }
+        self.in_snapshot_once(OnMismatch::Skip, read)
+    }
+
+    pub(super) fn in_snapshot_once<T>(
+        &self,
+        on_mismatch: OnMismatch,
         read: impl FnOnce(&Snapshot) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        self.log.file.with(|tables| read(&tables.snapshot(&self.log.file.topic)?))
+        let topic = &self.log.file.topic;
+        self.log.file.with(|tables| {
+            if on_mismatch != OnMismatch::Skip && tables.record(topic, Record::Rebuilt)?.is_some() {
+                return Err(StoreError::Stale);
+            }
+            read(&tables.snapshot(topic, on_mismatch)?)
+        })
     }
 
     /// Reads the file. If the node is suspended during the read, it tries again.
@@ -202,24 +238,15 @@ impl LogReader {
             reached = if has_capacity { last } else { position };
             has_capacity
         };
-        let scanned = match catch_corruption(|| snapshot.read(after + 1..=last, more)) {
-            Err(problem @ StoreError::Other(_)) => return Err(problem),
-            scanned => scanned,
-        };
+        let is_complete = snapshot.read(after + 1..=last, more)?;
         let state = self.log.lock();
         let absent_after = |after| state.runs.between(after, reached).find(|position| !found.contains_key(position));
-        let absent = absent_after(after).and_then(|_| {
-            let trimmed = state.held.sessions.values().filter_map(Session::trimmed_at);
-            absent_after(trimmed.fold(after.max(state.progress.forgotten), u64::max))
-        });
-        match absent {
-            // What follows may be intact, and only out of this scan's reach.
-            Some(position) => {
-                found.insert(position, None);
-                reached = position;
-            }
-            None if found.contains_key(&reached) => {}
-            None => scanned?,
+        if let Some(position) = absent_after(after).and_then(|_| absent_after(after.max(state.last_removed()))) {
+            snapshot.mismatch()?;
+            found.insert(position, None);
+            reached = position;
+        } else if !is_complete && !found.contains_key(&reached) {
+            return Err(StoreError::Damaged);
         }
         found.retain(|position, entry| *position <= reached && (entry.is_some() || state.runs.has(*position)));
         Ok((found, reached))
@@ -228,13 +255,14 @@ impl LogReader {
     fn read_from(&self, snapshot: &Snapshot, resumed_at: u64, after: u64, last: u64) -> Result<Batch, StoreError> {
         let (found, reached) = self.scan(snapshot, after, last)?;
         let (mut entries, mut damaged) = (Vec::new(), Vec::new());
-        for (position, entry) in found {
-            let gap = || {
-                let (session_id, number) = self.identify(snapshot, position)?;
+        for (position, mut entry) in found {
+            if entry.is_none()
+                && let Some((session_id, number)) = self.identify(snapshot, position)?
+            {
                 damaged.push(Damaged { session_id, number, position });
-                Some(Entry::Gap { session_id, first: number, end: number + 1 })
-            };
-            entries.push((position, entry.or_else(gap)));
+                entry = Some(Entry::Gap { session_id, first: number, end: number + 1 });
+            }
+            entries.push((position, entry));
         }
         // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
         if entries.len() as u64 != reached - after {
@@ -254,84 +282,97 @@ impl LogReader {
     }
 
     /// Finds the id of a damaged entry, and marks that message as missing.
-    pub(super) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(SessionId, u64)> {
-        let index_keys = snapshot
-            .index_keys_of(position)
-            .inspect_err(
-                |error| tracing::debug!(target: "dtt::topic", position, %error, "cannot identify a damaged entry"),
-            )
-            .ok()?;
-        let session_ids: Vec<SessionId> = self.log.lock().held.sessions.keys().copied().collect();
-        let id = |session_id: SessionId| {
-            let own = self.log.name_of(&session_id);
-            index_keys.iter().find(|(name, _)| *name == own).map(|(_, number)| (session_id, *number))
-        };
-        session_ids
-            .into_iter()
-            .find_map(id)
-            .inspect(|(session_id, number)| self.mark_damaged(session_id, *number, position))
+    pub(super) fn identify(&self, snapshot: &Snapshot, position: u64) -> Result<Option<(SessionId, u64)>, StoreError> {
+        let mut session_ids = Vec::new();
+        for (id, session) in &self.log.lock().held.sessions {
+            if let Some(number) = session.damaged.get(&position) {
+                return Ok(Some((*id, *number)));
+            }
+            session_ids.push(*id);
+        }
+        let numbers = BTreeMap::from_iter(snapshot.index_keys_of(position)?);
+        let found = session_ids.into_iter().find_map(|id| Some((id, *numbers.get(&self.log.name_of(&id))?)));
+        if let Some((id, number)) = found {
+            self.mark_damaged(snapshot, id, number, position)?;
+        }
+        Ok(found)
     }
 
-    pub(super) fn mark_damaged(&self, session_id: &SessionId, number: u64, position: u64) {
+    fn mark_damaged(&self, snapshot: &Snapshot, id: SessionId, number: u64, position: u64) -> Result<(), StoreError> {
         let state = &mut *self.log.lock();
-        let Some(session) = state.held.sessions.get_mut(session_id) else { return };
-        // Its repair may wait for the disk.
-        let is_repaired = state.unwritten.entries.iter().any(|(other, _)| *other == position);
-        if !is_repaired && session.numbers.remove(number) {
+        let Some(session) = state.held.sessions.get_mut(&id).filter(|it| it.is_written(number)) else { return Ok(()) };
+        // It may have been fetched again since the snapshot began.
+        if snapshot.on_mismatch == OnMismatch::Retry {
+            return Err(StoreError::Stale);
+        }
+        if !state.news.has_damage {
             tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.log.file.path().display());
-            session.damaged.insert(position, number);
-            state.damaged += 1;
-            state.unwritten.sessions.insert(*session_id);
-            self.log.work.notify_one();
-            state.news.has_damage = true;
         }
+        session.numbers.remove(number);
+        session.damaged.insert(position, number);
+        state.damaged += 1;
+        state.unwritten.sessions.insert(id);
+        state.news.sessions.insert(id);
+        state.news.has_damage = true;
+        self.log.work.notify_one();
+        Ok(())
     }
 
-    /// Stops offering and confirming a message that has lost both its entry and its position. It is not fetched again, since it would get
-    /// a new position, and a reader would get it twice.
-    pub(super) fn mark_lost(&self, session_id: &SessionId, number: u64) {
-        let state = &mut *self.log.lock();
-        let Some(session) = state.held.sessions.get_mut(session_id) else { return };
-        if session.numbers.remove(number) {
-            tracing::warn!(target: "dtt::topic", "the log {} has lost an entry", self.log.file.path().display());
-            session.refuse(number);
-            state.damaged += 1;
-            state.unwritten.sessions.insert(*session_id);
-            self.log.work.notify_one();
-        }
+    fn is_written(&self, id: SessionId, number: u64) -> bool {
+        self.log.index(|held| held.session(&id).is_some_and(|session| session.is_written(number)))
     }
 
-    /// `None` also if the entry or its page is damaged.
-    pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
-        let mut entry = None;
-        let read = |_, sealed: &[u8]| {
-            entry = self.log.decrypt_entry(position, sealed);
-            false
-        };
-        match catch_corruption(|| snapshot.read(position..=position, read)) {
-            Err(StoreError::Damaged) => {}
-            read => read?,
-        }
-        Ok(if let Some(Entry::Message(message)) = entry { Some(message) } else { None })
-    }
-
-    /// Visits each intact message up to `last`, with its position. This reads the topic's whole log.
-    pub(super) fn visit_messages(
+    /// `None` if the message is not on disk.
+    pub(super) fn position_of(
         &self,
         snapshot: &Snapshot,
-        last: u64,
-        mut visit: impl FnMut(u64, Stored),
-    ) -> Result<(), StoreError> {
-        let mut after = 0;
-        while after < last {
-            let found;
-            (found, after) = self.scan(snapshot, after, last)?;
-            for (position, entry) in found {
-                if let Some(Entry::Message(message)) = entry {
-                    visit(position, message);
-                }
-            }
+        id: SessionId,
+        number: u64,
+    ) -> Result<Option<u64>, StoreError> {
+        let position = snapshot.position(&(self.log.name_of(&id), number))?;
+        if position.is_none() && self.is_written(id, number) {
+            snapshot.mismatch()?;
         }
-        Ok(())
+        Ok(position)
+    }
+
+    /// Reads a message at the result of [`LogReader::position_of`]. `None` if it was trimmed since, or is damaged.
+    pub(super) fn expect_message(
+        &self,
+        snapshot: &Snapshot,
+        id: SessionId,
+        number: u64,
+        position: u64,
+    ) -> Result<Option<Stored>, StoreError> {
+        match self.entry_at(snapshot, position)? {
+            Lookup::Intact(Entry::Message(message)) if message.id() == Some((id, number)) => return Ok(Some(message)),
+            _ if !self.is_written(id, number) => {}
+            Lookup::Damaged => self.mark_damaged(snapshot, id, number, position)?,
+            Lookup::Absent if self.has_cursor(position) => {
+                snapshot.mismatch()?;
+                self.mark_damaged(snapshot, id, number, position)?;
+            }
+            // The position is wrong.
+            Lookup::Intact(_) | Lookup::Absent => snapshot.mismatch()?,
+        }
+        Ok(None)
+    }
+
+    /// `None` also if the entry is damaged.
+    pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
+        Ok(if let Lookup::Intact(Entry::Message(message)) = self.entry_at(snapshot, position)? {
+            Some(message)
+        } else {
+            None
+        })
+    }
+
+    fn entry_at(&self, snapshot: &Snapshot, position: u64) -> Result<Lookup, StoreError> {
+        let mut found = Lookup::Absent;
+        snapshot.read(position..=position, |_, sealed| {
+            found = self.log.decrypt_entry(position, sealed).map_or(Lookup::Damaged, Lookup::Intact);
+            false
+        })?;
+        Ok(found)
     }
 }

@@ -66,7 +66,7 @@ impl Records<'_> {
 
     fn rows(&self, kind: Kind, prefix: &[&[u8]]) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
         let file = &self.0.file;
-        file.ensure_open().and_then(|()| file.with(|tables| tables.rows(kind, prefix))).map_err(to_io)
+        file.ensure_open().and_then(|()| file.with_rebuild(|tables| tables.rows(kind, prefix))).map_err(to_io)
     }
 
     fn commit(&self, rows: Vec<RowChange>) -> io::Result<()> {
@@ -75,7 +75,8 @@ impl Records<'_> {
         }
         let file = &self.0.file;
         file.ensure_open().map_err(to_io)?;
-        let committed = file.with(|tables| tables.database.checkpoint(|writing| Change::Rows(rows).apply(writing)));
+        let change = Change::Rows(rows);
+        let committed = file.with_rebuild(|tables| tables.database.checkpoint(|writing| change.apply(writing)));
         committed.inspect_err(|_| file.recover()).map_err(to_io)
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 use serde::de::DeserializeOwned;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
 
 use super::{
     cursors::Runs,
@@ -21,6 +21,7 @@ use crate::{
             file::File,
             salvage::Salvage,
             schema::{Changes, Kind, Record},
+            snapshot::OnMismatch,
             tables::Tables,
         },
         memory::entry::{Entry, Stored},
@@ -48,6 +49,7 @@ enum LoadedIndex {
 pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
     let file = File::open(path, &key)?;
     let log = Arc::new(Log {
+        work: file.work(),
         file,
         key,
         keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
@@ -57,14 +59,14 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         journal: Default::default(),
         state: State::default().into(),
         status: watch::Sender::default(),
-        work: Notify::new(),
         budget: Budget::new(0, config.size().saturating_mul(2)).into(),
         runtime: Spawner::current(),
         read_permits: Semaphore::new(MAX_PEER_READS),
         partials: Default::default(),
     });
     let recovery = Recovery { log: &log };
-    let index = log.file.with(|tables| recovery.load(tables, &mut log.lock()))?;
+    let (state, index) = log.file.with_rebuild(|tables| recovery.load(tables))?;
+    *log.lock() = state;
     let lagged_at = log.lock().progress.lagged_at;
     log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
     recovery.replay()?;
@@ -84,7 +86,10 @@ impl Recovery<'_> {
     pub(super) fn reopen(&self) -> Result<()> {
         let log = self.log;
         log.file.reopen(&log.key)?;
-        log.file.with(|tables| self.reload(tables)).and_then(|()| self.replay()).inspect_err(|_| log.file.release())?;
+        log.file
+            .with_rebuild(|tables| self.reload(tables))
+            .and_then(|()| self.replay())
+            .inspect_err(|_| log.file.release())?;
         log.lock().was_reopened = true;
         Ok(())
     }
@@ -93,7 +98,7 @@ impl Recovery<'_> {
     fn replay(&self) -> Result<()> {
         let (log, topic, path) = (self.log, &self.log.file.topic, self.log.file.journal_path()?);
         let (named, rows) =
-            log.file.with(|tables| Ok((tables.journal_id(topic)?, tables.rows(Kind::Salvage, &[topic])?)))?;
+            log.file.with_rebuild(|tables| Ok((tables.journal_id(topic)?, tables.rows(Kind::Salvage, &[topic])?)))?;
         let (opened, own) = Journal::open(path.clone(), named, &log.key)?;
         let (mut losses, mut stranded, mut journals) = (Vec::new(), Vec::new(), Vec::new());
         for (_, salvage) in &rows {
@@ -146,6 +151,8 @@ impl Recovery<'_> {
         journal.last = log.last();
         journal.last_value = log.lock().values.serial;
         log.lock().salvaged = rows.into_iter().map(|(key, _)| key).collect();
+        log.lock().assert_invariants();
+        debug_assert!(log.status.borrow().on_disk <= journal.last, "recovery takes no cursor back");
         Ok(())
     }
 
@@ -166,7 +173,7 @@ impl Recovery<'_> {
     }
 
     /// Tells the readers, the statistics and the program's log that messages may be missing after the present end.
-    fn report(&self, reason: String) {
+    pub(super) fn report(&self, reason: String) {
         let log = self.log;
         tracing::warn!(target: "dtt::topic", "the log {} may have lost messages: {reason}", log.path().display());
         let last = {
@@ -186,8 +193,7 @@ impl Recovery<'_> {
         if progress == self.log.lock().progress_at_release {
             return Ok(());
         }
-        let mut loaded = State::default();
-        self.load(tables, &mut loaded)?;
+        let (mut loaded, _) = self.load(tables)?;
         if !loaded.runs.has(self.log.status.borrow().on_disk) {
             return Err(StoreError::Replaced { was_suspended: true });
         }
@@ -218,13 +224,15 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Reads the index into an empty state.
-    fn load(&self, tables: &Tables, state: &mut State) -> Result<LoadedIndex> {
+    /// Reads the index.
+    fn load(&self, tables: &Tables) -> Result<(State, LoadedIndex)> {
+        let mut state = State::default();
         let topic = &self.log.file.topic;
-        let bounds = tables.snapshot(topic)?.bounds()?;
+        let bounds = tables.snapshot(topic, OnMismatch::Rebuild)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;
-        let has_all_sessions = self.load_sessions(tables, state, progress.as_ref().map_or(0, |it| it.session_count))?;
+        let has_all_sessions =
+            self.load_sessions(tables, &mut state, progress.as_ref().map_or(0, |it| it.session_count))?;
         let is_whole = has_all_sessions && progress.is_some();
         let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref());
         state.metadata = tables.metadata(topic)?;
@@ -241,14 +249,17 @@ impl Recovery<'_> {
             // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
             (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
             state.damaged += 1;
+            if state.runs.between(state.last_removed(), last).next().is_some_and(|it| it < state.first) {
+                state.progress.forgotten = last.min(state.first - 1);
+            }
         }
         let mut index = LoadedIndex::Intact;
         if !is_whole && bounds.is_some() {
-            self.rebuild(tables, state, is_format_1)?;
+            self.rebuild(tables, &mut state, is_format_1)?;
             index = LoadedIndex::Rebuilt;
         }
         self.log.downloads().load(tables)?;
-        Ok(index)
+        Ok((state, index))
     }
 
     /// Returns whether each session had an intact copy, and at least `count` were found. The next commit replaces a damaged copy.
@@ -281,7 +292,7 @@ impl Recovery<'_> {
     fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> Result<()> {
         let (mut found, mut payloads, mut oldest_ms) = (Held::default(), Vec::new(), u64::MAX);
         state.metadata.bytes = 0;
-        tables.snapshot(&self.log.file.topic)?.read(0..=u64::MAX, |position, sealed| {
+        tables.snapshot(&self.log.file.topic, OnMismatch::Rebuild)?.read(0..=u64::MAX, |position, sealed| {
             let entry = self.log.decrypt_entry(position, sealed);
             let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
             state.metadata.bytes += size;

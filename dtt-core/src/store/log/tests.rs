@@ -433,8 +433,7 @@ async fn a_damaged_key_or_page_hides_no_message_in_silence() {
         // A leaf's first byte is 1.
         let is_key = |at: &usize| whole[at / PAGE * PAGE] == 1 && whole[*at..].starts_with(&key);
         let keys: Vec<usize> = (0..whole.len()).filter(is_key).collect();
-        // Without its first or last page, the log does not open.
-        for byte in [0, 4, 5, 6, 10, 11].map(Some).into_iter().chain((number == 7).then_some(None)) {
+        for byte in [0, 4, 5, 6, 10, 11].map(Some).into_iter().chain([None]) {
             let mut file = whole.clone();
             keys.iter().for_each(|at| file[byte.map_or(at / PAGE * PAGE, |byte| at + byte)] ^= 4);
             std::fs::write(folder.file(), file).unwrap();

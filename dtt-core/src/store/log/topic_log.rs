@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     path::Path,
-    sync::{Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -41,7 +41,7 @@ use crate::{
             entry::{Entry, PartialRecord, Stored},
             log_index::{Coverage, IndexChanges},
         },
-        proto::Held,
+        proto::{Held, Session},
     },
     wire::{
         LogKey,
@@ -68,7 +68,7 @@ pub(crate) struct Log {
     pub(super) state: Mutex<State>,
     pub(crate) status: watch::Sender<Status>,
     /// Wakes the writer task.
-    pub(crate) work: Notify,
+    pub(crate) work: Arc<Notify>,
     /// The per-peer rate limit. Its burst covers the whole log twice.
     pub(super) budget: Mutex<Budget>,
     /// Where its readers run. A program may subscribe on any thread.
@@ -130,7 +130,7 @@ pub(crate) struct Progress {
     /// The last position when the log last found that it has missed sessions which nobody can name.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) lagged_at: Option<u64>,
-    /// The last position when a side file was last found missing, foreign or damaged, and that finding.
+    /// The last position when a file was last found missing, foreign or damaged, and that finding.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) loss: Option<(u64, String)>,
     /// How many sessions have a record. A damaged page may take both copies of a record away, and leave no trace of them.
@@ -170,10 +170,44 @@ pub(crate) struct State {
     pub(super) was_reopened: bool,
     /// The keys of the salvage that was taken in. They are deleted after the next commit.
     pub(super) salvaged: Vec<Vec<u8>>,
-    /// Whether the file is no longer in its place. Then the log declines every message.
+    /// Whether the file is no longer in its place, or beyond repair. Then the log declines every message.
     pub(super) is_replaced: bool,
     /// Whether the log was opened with more than `log.size`, and its file has not been compacted since.
     pub(super) is_oversized: bool,
+}
+
+impl State {
+    /// Each position after this one that was assigned has an entry.
+    pub(super) fn last_removed(&self) -> u64 {
+        self.held.sessions.values().filter_map(Session::trimmed_at).fold(self.progress.forgotten, u64::max)
+    }
+
+    /// Checks what holds between two commits. It visits only what has changed, so it costs no more than a commit.
+    pub(super) fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let mut bytes = 0;
+        for (position, entry) in &self.unwritten.entries {
+            bytes += entry.size() as u64;
+            if let Entry::Message(message) = entry
+                && let Some((id, number)) = message.id()
+            {
+                assert!(
+                    self.held.session(&id).is_none_or(|it| !it.is_written(number)),
+                    "a pending message is not confirmed"
+                );
+                assert!(self.unwritten.sessions.contains(&id), "a message is committed with its index");
+            }
+            assert!(*position <= self.runs.last(), "a pending entry has an assigned position");
+        }
+        assert_eq!(bytes, self.pending_bytes, "no pending entry is dropped");
+        assert!(self.cached_after <= self.runs.last(), "the cache begins within the log");
+        for session in self.unwritten.sessions.iter().filter_map(|id| self.held.session(id)) {
+            assert!(session.numbers.within(&session.trimmed).is_empty(), "a trimmed message is not held");
+            assert!(session.damaged.values().all(|it| !session.numbers.contains(*it)), "a damaged message is not held");
+        }
+    }
 }
 
 /// What the next commit writes.
@@ -286,6 +320,10 @@ impl Log {
             // Reusing the position keeps readers from getting it twice.
             Some(position) => {
                 session.damaged.remove(&position);
+                if session.annex.placeholders.remove(number) {
+                    session.bytes += message.size() as u64;
+                    state.metadata.bytes += message.size() as u64;
+                }
                 let is_late = session.missed.contains(number);
                 self.queue(state, position, session_id, Entry::Message(Stored { late: is_late, ..message }));
             }
@@ -358,7 +396,7 @@ impl Log {
     pub(crate) async fn flush_and_check_files(&self) -> Result<()> {
         let ((), flushed) = join(self.next_step(), self.flush()).await;
         match &self.status.borrow().failure {
-            Some(failure @ StoreError::Replaced { .. }) => Err(self.error(failure)),
+            Some(failure) if failure.is_final() => Err(self.error(failure)),
             _ => flushed,
         }
     }
@@ -372,7 +410,7 @@ impl Log {
         let is_over = |it: &Status| is_written(it) || it.is_closed || it.commits > commits && it.failure.is_some();
         let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
         match &status.failure {
-            Some(failure @ StoreError::Replaced { .. }) => Err(self.error(failure)),
+            Some(failure) if failure.is_final() => Err(self.error(failure)),
             _ if is_written(&status) => Ok(()),
             Some(failure) => Err(self.error(failure)),
             None => Err(Error::Closed("the topic")),

@@ -17,7 +17,11 @@ use crate::{
         timeline::Millis,
     },
     store::{
-        files::{error::StoreError, schema::IndexKey, tables::Snapshot},
+        files::{
+            error::StoreError,
+            schema::IndexKey,
+            snapshot::{OnMismatch, Snapshot},
+        },
         memory::entry::{Entry, OVERHEAD, SEAL_OVERHEAD},
         timers,
     },
@@ -109,51 +113,73 @@ pub(super) fn trim(reader: &LogReader) -> Result<bool, StoreError> {
     };
     let mut chosen = Selection { excess, headroom: log.size / HEADROOM, ..Selection::default() };
     let mut first = None;
-    log.file.with(|tables| {
-        let snapshot = tables.snapshot(&log.file.topic)?;
-        let mut merged = Ok(());
-        snapshot.read(0..=on_disk, |position, sealed| {
+    let mut reached = log.lock().last_removed();
+    // An entry that this scan does not see would never be trimmed.
+    let lacks_entry = |after, last| after < last && log.lock().runs.between(after, last).next().is_some();
+    reader.in_snapshot_once(OnMismatch::Rebuild, |snapshot| {
+        // Returns whether the scan goes on.
+        let mut visit = |position: u64, sealed: &[u8]| {
+            if lacks_entry(reached, position.saturating_sub(1)) {
+                return Err(StoreError::Damaged);
+            }
+            reached = reached.max(position);
             if chosen.entries.contains_key(&position) {
-                return true;
+                return Ok(true);
             }
             if position > expired && chosen.excess == 0 || chosen.entries.len() == MAX_REMOVED {
                 first.get_or_insert(position);
-                return false;
+                return Ok(false);
             }
             let entry = log.decrypt_entry(position, sealed);
             let is_message = matches!(entry, Some(Entry::Message(_)));
             let (removal, entry_keys) = match entry {
                 Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
                 None => {
-                    let numbers =
-                        reader.identify(&snapshot, position).map(|(session_id, it)| (session_id, it, it + 1, true));
+                    let id = reader.identify(snapshot, position)?;
+                    let numbers = id.map(|(session_id, number)| (session_id, number, number + 1, true));
+                    let keys = Vec::from_iter(id.map(|(session_id, number)| (log.name_of(&session_id), number)));
                     let size = (sealed.len().saturating_sub(SEAL_OVERHEAD) + OVERHEAD) as u64;
-                    (Removal { position, size, numbers }, snapshot.index_keys_of(position).unwrap_or_default())
+                    (Removal { position, size, numbers }, keys)
                 }
             };
             if position > expired && removal.numbers.is_some_and(|(session_id, ..)| quiet.contains(&session_id.author))
             {
                 first.get_or_insert(position);
-                return true;
+                return Ok(true);
             }
             // Gaps and damaged entries have no publish time. They go when this scan reaches them.
             if position > expired && is_message {
-                merged = chosen.add_oldest(reader, &snapshot, &mut oldest, position);
+                chosen.add_oldest(reader, snapshot, &mut oldest, position)?;
                 if chosen.entries.contains_key(&position) {
-                    return true;
+                    return Ok(true);
                 }
-                if chosen.is_complete() || merged.is_err() {
+                if chosen.is_complete() {
                     first.get_or_insert(position);
-                    return false;
+                    return Ok(false);
                 }
             }
             chosen.add(removal, entry_keys);
-            true
+            Ok(true)
+        };
+        let mut goes_on = Ok(true);
+        snapshot.read(0..=on_disk, |position, sealed| {
+            goes_on = visit(position, sealed);
+            goes_on == Ok(true)
         })?;
-        merged
+        let mut is_intact = !(goes_on? && lacks_entry(reached, on_disk));
+        for position in chosen.entries.keys() {
+            is_intact &= snapshot.finds(*position)?;
+        }
+        if is_intact { Ok(()) } else { Err(StoreError::Damaged) }
     })?;
     let state = &mut *log.lock();
     state.first = first.unwrap_or(on_disk + 1);
+    // The next commit would bring back a damaged entry that was fetched again meanwhile.
+    for (position, _) in &state.unwritten.entries {
+        if chosen.entries.remove(position).is_some() {
+            state.first = state.first.min(*position);
+        }
+    }
     state.progress.retention.forget_before(state.first);
     let Some(last) = chosen.entries.keys().next_back().copied() else { return Ok(false) };
     state.evict(|state| state.cached_after < last);

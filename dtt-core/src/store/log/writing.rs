@@ -18,7 +18,7 @@ use crate::{
     },
     store::{
         files::{
-            error::{Result, StoreError},
+            error::{Result, StoreError, catch_corruption},
             schema::{Change, Changes, Kind, Record, Row, RowChange},
         },
         memory::entry::Entry,
@@ -57,7 +57,7 @@ impl Writer {
             match failure {
                 _ if is_closed => return,
                 _ if is_suspended => log.work.notified().await,
-                Some(StoreError::Replaced { .. }) => log.work.notified().await,
+                Some(failure) if failure.is_final() => log.work.notified().await,
                 Some(_) => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
                 None => self.idle().await,
             }
@@ -122,14 +122,15 @@ impl Writer {
             }
         };
         let written = match log.file.is_released() {
-            false => log.file.ensure_open().and_then(|()| write()),
-            true if needs_file => Recovery { log }.reopen().and_then(|()| write()),
+            false => log.with_repair(write),
+            true if needs_file => Recovery { log }.reopen().and_then(|()| log.with_repair(write)),
             true => log.status.borrow().failure.clone().map_or(Ok(()), Err),
         };
         let was = log.status.borrow().failure.clone();
-        let is_replaced = matches!(written, Err(StoreError::Replaced { .. }));
+        let is_replaced = written.as_ref().is_err_and(StoreError::is_final);
+        let is_newly_unrepaired = matches!(written, Err(StoreError::Unrepaired(_))) && !log.is_unrepaired();
         match &written {
-            Err(problem) if was.is_none() || is_replaced && was.as_ref() != Some(problem) => {
+            Err(problem) if was.is_none() || is_newly_unrepaired || is_replaced && was.as_ref() != Some(problem) => {
                 tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
             }
             Ok(()) if was.is_some() => tracing::info!(target: "dtt::topic", "the log is written again"),
@@ -137,6 +138,9 @@ impl Writer {
         }
         if written.is_err() {
             log.file.recover();
+        }
+        if is_newly_unrepaired {
+            log.withdraw_unreadable();
         }
         if is_replaced {
             // A publisher that finds the journal closed reads the reason here.
@@ -194,8 +198,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Commits all pending changes. On failure they stay pending.
     fn commit(&self) -> Result<()> {
+        self.commit_with(|changes| self.log.file.with(|tables| tables.write(&self.log.file.topic, changes)))
+    }
+
+    /// Commits all pending changes. On failure they stay pending.
+    pub(super) fn commit_with(&self, write: impl FnOnce(Changes) -> Result<()>) -> Result<()> {
         let values_on_disk = self.log.status.borrow().values_on_disk;
         let (unwritten, values, mut changes, last) = {
             let state = &mut *self.log.lock();
@@ -204,6 +212,7 @@ impl Writer {
             if !has_values && !has_sessions && !state.unwritten.progress {
                 return Ok(());
             }
+            state.assert_invariants();
             let unwritten = std::mem::take(&mut state.unwritten);
             state.count_records(&unwritten);
             let changes = self.changes(state, &unwritten);
@@ -216,7 +225,7 @@ impl Writer {
             index_keys: self.log.index_keys_of(entry),
             sealed: self.log.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
         }));
-        if let Err(problem) = self.log.file.with(|tables| tables.write(&self.log.file.topic, changes)) {
+        if let Err(problem) = catch_corruption(|| write(changes)) {
             let mut state = self.log.lock();
             let later = std::mem::replace(&mut state.unwritten, unwritten);
             state.unwritten.entries.extend(later.entries);
@@ -231,6 +240,7 @@ impl Writer {
         self.log.journal.lock().unpoisoned().checkpoint(last);
         self.cache(unwritten);
         self.log.status.send_if_modified(|status| {
+            debug_assert!(status.on_disk <= last.position, "no cursor is taken back");
             let is_new = (status.on_disk, status.values_on_disk) != (last.position, last.value);
             status.on_disk = last.position;
             status.values_on_disk = last.value;

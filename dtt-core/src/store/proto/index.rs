@@ -61,6 +61,9 @@ pub(crate) struct Annex {
     /// The latest timestamp of a stored message, by the author's clock.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(crate) sent_ms: u64,
+    /// The damaged messages that have only a placeholder. Their sizes are not counted.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(crate) placeholders: Ranges,
 }
 
 /// What became of the messages of one of this node's sessions. Each field only grows.
@@ -116,6 +119,11 @@ impl Session {
         !self.numbers.contains(number) && !self.trimmed.contains(number)
     }
 
+    /// Whether a message is on disk.
+    pub(crate) fn is_written(&self, number: u64) -> bool {
+        self.numbers.contains(number) && !self.unwritten.contains(number)
+    }
+
     /// The messages that peers need not send: stored, trimmed or declined.
     pub(crate) fn seen(&self) -> Ranges {
         self.numbers.with(&self.trimmed).with(&self.declined)
@@ -151,7 +159,9 @@ impl Session {
         self.numbers = self.numbers.without(&Ranges::of(first, end));
         self.missed = self.missed.without(&Ranges::of(first, end));
         self.trimmed.insert_range(first, end);
-        self.damaged.remove(&position);
+        if let Some(number) = self.damaged.remove(&position) {
+            self.annex.placeholders.remove(number);
+        }
         self.add_tombstone(first, end, position);
     }
 

@@ -65,11 +65,6 @@ impl Model<'_> {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
 
-    /// files.md, on a damaged page of entries: "Trimming may fail to delete the entries near the damage."
-    pub(super) fn may_keep_trimmed(&self, member: usize) -> bool {
-        self.trace.harms(member).any(|it| it.harm == Harm::Page)
-    }
-
     /// guarantees.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// guarantees.md has an error for "Both copies of the list in a `state_dir` are damaged".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
@@ -103,11 +98,27 @@ impl Model<'_> {
     /// and says: "A running node also does not notice that its log was overwritten with a copy that is so recent that the file's header
     /// has not changed since."
     pub(super) fn may_overlook_damage(&self, process: usize, at: Duration) -> bool {
-        self.trace.harms(self.trace.processes[process].member).any(|it| match it.harm {
-            Harm::Entry | Harm::Structure | Harm::Page => it.at <= at,
+        let own = &self.trace.processes[process];
+        self.trace.harms(own.member).any(|it| match it.harm {
+            Harm::Entry | Harm::Structure | Harm::Page => it.at <= at && !self.is_repaired(own.member, own.started..at),
             Harm::SideFileDamaged | Harm::SideFileShortened => it.process == Some(process) && it.at <= at,
             Harm::Replaced | Harm::Overwritten | Harm::SideFileGone | Harm::State | Harm::List => false,
         })
+    }
+
+    /// Whether a member's log was rebuilt before this time, and has not been harmed since.
+    fn is_repaired(&self, member: usize, time: Range<Duration>) -> bool {
+        let last_harm = self.trace.harms(member).map(|it| it.at).filter(|at| *at <= time.end).max();
+        self.trace.rebuilds.iter().any(|(who, at)| *who == member && Some(*at) > last_harm && *at <= time.start)
+    }
+
+    /// guarantees.md: after a rebuild, the node "withdraws its confirmations of the lost messages".
+    pub(super) fn has_withdrawn_lost(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
+        let time = before(at, REACHABLE);
+        let is_heard =
+            self.trace.were_neighbors(keeper, neighbor, time.clone()) && !self.trace.was_congested(time.clone());
+        self.is_repaired(self.trace.processes[keeper].member, time)
+            && (is_heard || self.has_withdrawn(keeper, neighbor, at))
     }
 
     /// guarantees.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise

@@ -20,6 +20,9 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
         let found = checks.iter().filter_map(|check| check(model, process));
         violations.extend(found.map(|it| format!("{it}: process {process}")));
     }
+    for (member, at) in model.trace.rebuilds.iter().filter(|(member, _)| !model.is_damaged(*member)) {
+        violations.push(format!("files: a log is rebuilt at {at:?}, and nothing is damaged: member {member}"));
+    }
     for call in &model.trace.operations {
         let found = match (call.kind, call.outcome) {
             (OperationKind::Backup, Outcome::Done) => incomplete_backup(model, call),
@@ -45,18 +48,14 @@ fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
         .then(|| format!("files: a join fails with \"{error}\""))
 }
 
-/// guarantees.md, on damage that keeps the node from writing: "the side files stay when the log closes".
+/// files.md: "a closed log is always one file".
 fn scattered_log(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
-    // A later copy may bring the damage back.
-    let may_be_unwritable = model.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure));
     // A suspended node has let go of its log. The side files are then those of an extension that was killed.
     let extension = model.processes_of(own.member).filter(|it| Some(model.trace.processes[*it].started) <= own.closing);
     let was_last_killed = extension.last().is_some_and(|last| last > process && !model.has_closed_log(last));
-    let is_judged = model.has_closed_log(process)
-        && !was_last_killed
-        && !may_be_unwritable
-        && !model.trace.is_detached(process, Duration::MAX);
+    let is_judged =
+        model.has_closed_log(process) && !was_last_killed && !model.trace.is_detached(process, Duration::MAX);
     (is_judged && own.leaves_side_files).then(|| "files: a closed log has side files".to_owned())
 }
 

@@ -31,7 +31,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
                 return violation(8, id, "exceeds delivery.max_payload");
             }
             let is_old = log.keep.is_some() && got.is_some_and(|at| *at + CONVERGENCE < trace.settled);
-            if is_old && !model.may_keep_trimmed(member) {
+            if is_old {
                 return violation(8, id, "outlives log.keep");
             }
         } else if !may_be_gone(id) {
@@ -53,7 +53,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
     }
     let size = log.size?;
     let bytes: usize = retained.iter().filter_map(|id| trace.published.get(id)).map(|it| it.size).sum();
-    if bytes > size && !model.may_keep_trimmed(member) {
+    if bytes > size {
         return Some(format!("guarantee 8: the log has {bytes} bytes"));
     }
     let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);

@@ -352,6 +352,20 @@ fn a_deleted_log_confirms_nothing_more_and_withdraws_the_rest() {
 }
 
 #[test]
+fn a_rebuild_needs_damage_and_ends_the_confirmations_of_what_was_lost() {
+    let rebuild = |trace: &mut Trace| trace.rebuilds.push((1, seconds(20)));
+    let confirming = |end| {
+        let run = Run::correct().with_keeper().with_incident(15, Harm::Page, Some(1));
+        run.calling(OperationKind::Confirm(id(2), 1), end, Outcome::Done)
+    };
+    let is_false = |run: Run| run.violated().contains(&"guarantee 7".to_owned());
+    assert!(!is_false(confirming(60)));
+    assert!(!is_false(confirming(21).with(rebuild)));
+    assert!(is_false(confirming(60).with(rebuild)));
+    assert_eq!(Run::correct().with_keeper().with(rebuild).violated(), ["files"]);
+}
+
+#[test]
 fn the_loss_of_a_side_file_is_reported_where_it_can_be_noticed() {
     let violated = |harm, recovered: &[Seen], damage_at_start| {
         let process = Process { recovered: Some(recovered.to_vec()), damage_at_start, ..Process::default() };
@@ -486,7 +500,7 @@ fn a_log_opens_without_its_side_files_and_closes_as_one_file() {
     assert_eq!(Run::correct().restarting(scattered()).violated(), ["files"]);
     let after = |harm| Run::correct().with_incident(40, harm, None).restarting(scattered()).violated();
     assert_eq!(after(Harm::Entry), ["files"]);
-    assert_eq!(after(Harm::Structure), NONE);
+    assert_eq!(after(Harm::Structure), ["files"]);
 }
 
 #[test]
@@ -525,7 +539,7 @@ fn a_session_may_count_as_earlier_only_if_its_author_has_lost_its_log_and_its_cl
 }
 
 #[test]
-fn only_a_damaged_page_lets_a_log_exceed_its_limits() {
+fn no_damage_lets_a_log_exceed_its_limits() {
     let exceeds = |log, harm| {
         let mut run = Run::correct().with_incident(40, harm, None);
         run.0.members[1].log = Some(log);
@@ -537,7 +551,7 @@ fn only_a_damaged_page_lets_a_log_exceed_its_limits() {
         run.violated().contains(&"guarantee 8".to_owned())
     };
     for log in [Log { size: Some(2), ..Log::default() }, Log { keep: Some(seconds(5)), ..Log::default() }] {
-        assert_eq!([Harm::Entry, Harm::Page].map(|harm| exceeds(log, harm)), [true, false]);
+        assert_eq!([Harm::Entry, Harm::Page].map(|harm| exceeds(log, harm)), [true, true]);
     }
 }
 

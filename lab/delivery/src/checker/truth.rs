@@ -56,9 +56,12 @@ fn false_confirmation(model: &Model<'_>, call: &Operation, id: &MessageId, store
     let has_stored = |keeper: &&usize| has_stored(model, **keeper, id, end);
     let mut counted = BTreeSet::new();
     let counts = |keeper: &&usize| {
-        let has_withdrawn = model.has_withdrawn(**keeper, call.process, end)
-            && !model.may_overlook_damage(**keeper, end)
-            && !model.disks.log(trace.processes[**keeper].member, end).contains(id);
+        let member = trace.processes[**keeper].member;
+        let has_lost_file =
+            model.has_withdrawn(**keeper, call.process, end) && !model.may_overlook_damage(**keeper, end);
+        let has_rebuilt =
+            model.has_withdrawn_lost(**keeper, call.process, end) && !model.may_have_trimmed(member, id, end);
+        let has_withdrawn = (has_lost_file || has_rebuilt) && !model.disks.log(member, end).contains(id);
         model.may_seem_connected(call.process, **keeper, end) && !has_withdrawn
     };
     for keeper in keepers.iter().filter(counts).filter(has_stored) {
@@ -273,7 +276,7 @@ fn false_holder(model: &Model<'_>) -> Option<String> {
     for (id, holders) in living().flat_map(|(_, answers)| &answers.holders) {
         for (holder, answers) in living().filter(|(it, _)| it.id.is_some_and(|it| holders.contains(&it))) {
             let holds = match model.scenario.members[holder.member].log {
-                // The log is read after the answer, and its damage may have spread since.
+                // The log is read after the answer, which may be the first time that the node meets the damage.
                 Some(_) if model.is_damaged(holder.member) && files::is_reported(&answers.stored, id) => true,
                 Some(_) => ids(&answers.stored).any(|it| it == *id),
                 None => {

@@ -31,6 +31,8 @@ pub(crate) struct Disk {
     unsynced_removals: Vec<(PathBuf, Name)>,
     /// Each change that has become durable, with its time.
     history: Vec<(Instant, Record)>,
+    /// When a rebuilt log has taken the place of a damaged one.
+    pub(crate) rebuilds: Vec<Instant>,
     pub(crate) is_full: bool,
     /// Such a disk needs room to overwrite a page, too.
     pub(crate) is_copy_on_write: bool,
@@ -108,6 +110,9 @@ impl Disk {
     pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let name = self.set_name(from, None).ok_or(io::ErrorKind::NotFound)?;
         self.set_name(to, Some(name));
+        if from.extension().is_some_and(|ending| ending == "rebuilding") {
+            self.rebuilds.push(Instant::now());
+        }
         self.unsynced_removals.clear();
         Ok(())
     }

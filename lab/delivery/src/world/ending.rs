@@ -141,6 +141,9 @@ impl World<'_> {
         self.ask(&[0], &messages).await;
         self.ask(&self.remaining()[1..], &[]).await;
         let trace = &mut *lock(&self.trace);
+        for (who, machine) in self.machines.iter().enumerate() {
+            trace.rebuilds.extend(lock(&machine.disk).rebuilds.iter().map(|at| (who, *at - self.network.start)));
+        }
         for (who, machine) in self.machines.iter().enumerate().filter(|(_, it)| !it.has_departed) {
             match machine.running.as_ref().and_then(|running| trace.processes[running.number].last.as_mut()) {
                 Some(answers) => {

@@ -98,14 +98,15 @@ impl World<'_> {
         }
     }
 
-    /// Whether a member's node says that it cannot write its log, in which a page is damaged.
+    /// Whether a member's node says that its damaged log is beyond repair: it fails, and holds nothing.
     pub(super) fn has_failing_log(&self, who: usize) -> bool {
         let open = self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
         let has_damaged_page = lock(&self.trace).harms(who).any(|it| matches!(it.harm, Harm::Page | Harm::Structure));
-        has_damaged_page && open.is_some_and(|(_, topic)| topic.stats().store_failing > 0)
+        has_damaged_page
+            && open.is_some_and(|(_, topic)| topic.stats().store_failing > 0 && topic.stats().stored_bytes == 0)
     }
 
-    /// guarantees.md, on damage that keeps the node from writing: "Stop the node, and restore a backup or delete the log's files."
+    /// guarantees.md, on a file that is damaged beyond repair: "Stop the node, and restore a backup or delete the log's files."
     pub(super) fn replace_failing_logs(&mut self) {
         for who in 0..self.machines.len() {
             if self.has_failing_log(who) {

@@ -7,6 +7,7 @@ mod backpressure;
 mod balancing;
 mod closing;
 mod cost;
+mod damage;
 mod durability;
 #[path = "../../src/entropy.rs"]
 mod entropy;

@@ -18,7 +18,7 @@ pub(in crate::store) fn note(path: &Path) {
     }
 }
 
-async fn states_during(folder: &Folder, work: impl Future<Output = ()>) -> Vec<Files> {
+pub(super) async fn states_during(folder: &Folder, work: impl Future<Output = ()>) -> Vec<Files> {
     WATCHED.lock().unwrap().insert(folder.0.clone(), Vec::new());
     work.await;
     let mut states = WATCHED.lock().unwrap().remove(&folder.0).unwrap();

@@ -115,3 +115,20 @@ async fn values_count_as_used_space_until_they_are_deleted() {
     folder.restore(&killed);
     assert!(is_compacted());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_page_of_values_is_reported_and_costs_only_its_own() {
+    let folder = Folder::new("values-pages");
+    let log = folder.open(SIZE).await;
+    for key in 0..30 {
+        log.values().put(row(&key.to_string(), 1));
+    }
+    log.close().await.unwrap();
+    let intact = folder.files();
+    for (page, left) in [(0, 30..31), (5, 27..30)] {
+        folder.restore(&intact);
+        pages::zero_page(&folder, "records", page);
+        let (versions, problems) = versions(&folder.file()).await;
+        assert!(left.contains(&versions.len()) && problems.contains("table of values"), "{versions:?}: {problems}");
+    }
+}
