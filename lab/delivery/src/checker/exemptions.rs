@@ -26,7 +26,7 @@ const KEEPERS: usize = 8;
 const FEW_KEEPERS: usize = 4;
 
 impl Model<'_> {
-    /// guarantees.md: "Guarantees 3, 4, 7 and 8 assume that no member lies."
+    /// guarantees.md: "D3, D4, D7, D8 and the guarantees of values assume that no member lies."
     pub(super) fn are_correct(&self) -> bool {
         !self.scenario.has(Feature::FaultyMember)
     }
@@ -324,7 +324,7 @@ impl Model<'_> {
 
 /// Retained values. All quotations are from guarantees.md.
 impl<'a> Model<'a> {
-    /// "The guarantees assume that no member lies, and that all tables have room."
+    /// The guarantees of values "assume that no member lies", and "that all tables have room".
     pub(super) fn do_values_spread(&self) -> bool {
         self.are_correct() && self.have_tables_room()
     }
