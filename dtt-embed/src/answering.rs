@@ -13,16 +13,22 @@ use dtt_core::{HandlerLimit, HandlerPermit, Request, Topic, sync::Unpoisoned};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    dispatch,
     error::{Error, Result},
-    runtime, sigpipe,
+    exit,
+    foreign::Foreign,
+    runtime,
+    signals::Mask,
 };
 
 thread_local! {
     static INSIDE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs the application's code, and notes for this thread that it does.
-pub(crate) fn inside<T>(call: impl FnOnce() -> T) -> T {
+/// Runs the application's code on a thread that was started for it, and notes that it does.
+pub(crate) fn inside<T>(mask: Mask, call: impl FnOnce() -> T) -> T {
+    mask.apply();
+    dispatch::mark_program_thread();
     INSIDE.set(true);
     let result = call();
     INSIDE.set(false);
@@ -46,9 +52,9 @@ pub(crate) trait Callback {
 }
 
 /// Waits until callbacks are released, and stops those that are not at the deadline. Inside the application's code it does not wait,
-/// since that code could wait for itself.
+/// since that code could wait for itself. Nor does it wait once the process exits, which releases no callback.
 pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result {
-    if INSIDE.get() {
+    if INSIDE.get() || exit::has_begun() {
         return Ok(());
     }
     let late: Vec<_> = callbacks.iter().filter(|callback| !callback.is_released_by(deadline)).collect();
@@ -70,6 +76,11 @@ pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result
 pub trait Answerer: Send + Sync + 'static {
     /// Another member asks. The handler counts as running during this call, and for as long as `running` is kept.
     fn answer(&self, request: Request, running: Arc<HandlerPermit>);
+
+    /// The signal mask for its calls. The thread that registers it asks.
+    fn mask(&self) -> Mask {
+        Mask::current()
+    }
 }
 
 /// Has this code answer the requests of a topic's members. Whatever answered them before gets no more. It does not keep the topic open.
@@ -104,19 +115,24 @@ impl Answering {
             done: Mutex::default(),
             is_done: Condvar::new(),
         });
-        let answers = Arc::new(Answers { answerer, done: Done(this.clone()) });
+        let mask = answerer.mask();
+        let answers = Arc::new(Foreign::new(Answers { answerer, done: Done(this.clone()) }, mask));
         runtime.spawn(this.stopped.clone().run_until_cancelled_owned(async move {
             let handlers = HandlerLimit::default();
             while let Some(request) = requests.next().await {
                 let Some(running) = handlers.admit(&request).map(Arc::new) else { continue };
                 let answers = answers.clone();
                 let call = move || {
-                    sigpipe::restore();
+                    let Some(answers) = answers.get() else {
+                        // The process exits, and no handler has acted. Whether the member still waits does not matter.
+                        let _ = request.refuse_as_busy();
+                        return;
+                    };
                     let _context = runtime::context();
                     let this = &answers.done.0;
                     this.running.fetch_add(1, Ordering::SeqCst);
                     if !this.stopped.is_cancelled() {
-                        inside(|| answers.answerer.answer(request, running.clone()));
+                        inside(mask, || answers.answerer.answer(request, running.clone()));
                     }
                     this.running.fetch_sub(1, Ordering::SeqCst);
                     drop(running);

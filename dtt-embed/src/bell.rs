@@ -11,6 +11,7 @@ use dtt_core::sync::Unpoisoned;
 use crate::{
     descriptor::{Descriptor, Raw},
     error::Result,
+    exit,
 };
 
 /// Wakes whoever waits for a queue. The engine rings it when something comes into an empty queue. Closing the queue
@@ -41,7 +42,9 @@ impl Bell {
     pub(crate) fn ring(&self) {
         let mut state = self.lock();
         state.count += 1;
-        state.descriptor.iter_mut().for_each(Descriptor::raise);
+        if !exit::parks_threads() {
+            state.descriptor.iter_mut().for_each(Descriptor::raise);
+        }
         let (waiting, wakers) = (state.waiting, std::mem::take(&mut state.wakers));
         drop(state);
         if waiting > 0 {

@@ -6,8 +6,8 @@ use std::{
     fmt,
     hash::{DefaultHasher, Hash, Hasher},
     pin::Pin,
-    sync::{Arc, Mutex},
-    task::{Context, Poll, Waker},
+    sync::{Arc, Mutex, Weak},
+    task::{Context, Poll, Wake, Waker},
 };
 
 use dtt_core::sync::Unpoisoned;
@@ -15,19 +15,44 @@ use dtt_core::sync::Unpoisoned;
 use crate::{
     bell::Bell,
     error::{Error, Result},
+    foreign::Foreign,
     runtime,
 };
 
 thread_local! {
-    static ENTERED: RefCell<Option<Arc<Call>>> = const { RefCell::new(None) };
+    /// Weak, so that a thread leaves a call that is freed.
+    static ENTERED: RefCell<Weak<Call>> = const { RefCell::new(Weak::new()) };
 }
 
 /// What a call has begun and not ended. Its drop ends it.
 #[derive(Default)]
 pub struct Call {
-    bell: Arc<Bell>,
+    readiness: Arc<Readiness>,
     pending: Mutex<Option<Pending>>,
-    waker: Mutex<Option<Waker>>,
+    waker: Mutex<Option<Arc<Foreign<Waker>>>>,
+}
+
+/// The waker of a call's futures. A task may wake after its result was taken, and that must not reach the event loop.
+#[derive(Default)]
+struct Readiness {
+    bell: Bell,
+    is_pending: Mutex<bool>,
+}
+
+impl Readiness {
+    fn reset(&self, is_pending: bool) {
+        *self.is_pending.lock().unpoisoned() = is_pending;
+        self.bell.lower();
+    }
+}
+
+impl Wake for Readiness {
+    fn wake(self: Arc<Self>) {
+        let is_pending = self.is_pending.lock().unpoisoned();
+        if *is_pending {
+            self.bell.ring();
+        }
+    }
 }
 
 /// A future whose result has not been taken.
@@ -46,7 +71,7 @@ fn hash_of(arguments: impl Hash) -> u64 {
 impl Drop for Call {
     fn drop(&mut self) {
         // A task that has not ended yet keeps the bell.
-        self.bell.forget(0);
+        self.readiness.reset(false);
     }
 }
 
@@ -56,15 +81,19 @@ impl fmt::Debug for Call {
     }
 }
 
-/// Until the next `enter`, [`wait`] and [`run`] do not wait on this thread.
-pub fn enter(call: Option<Arc<Call>>) {
-    let before = ENTERED.try_with(|entered| entered.replace(call));
-    drop(before);
+/// Until the next `enter`, or until the call is dropped, [`wait`] and [`run`] do not wait on this thread.
+pub fn enter(call: Option<&Arc<Call>>) {
+    // A thread that is ending enters nothing.
+    let _ = ENTERED.try_with(|entered| entered.replace(call.map_or_else(Weak::new, Arc::downgrade)));
 }
 
 /// Whether this thread has entered a call.
 pub fn is_entered() -> bool {
-    ENTERED.try_with(|entered| entered.borrow().is_some()).unwrap_or(false)
+    entered().is_some()
+}
+
+fn entered() -> Option<Arc<Call>> {
+    ENTERED.try_with(|entered| entered.borrow().upgrade()).ok().flatten()
 }
 
 /// Waits for a future. If this thread has entered a call, it only looks whether the future is done. Then the same function has to be
@@ -73,9 +102,9 @@ pub fn wait<F: Future + Send + Unpin + 'static>(
     arguments: impl Hash,
     make: impl FnOnce() -> Result<F>,
 ) -> Result<Poll<F::Output>> {
-    match ENTERED.try_with(|entered| entered.borrow().clone()) {
-        Ok(Some(call)) => call.look(arguments, make),
-        _ => Ok(Poll::Ready(runtime::wait(make()?)?)),
+    match entered() {
+        Some(call) => call.look(arguments, make),
+        None => Ok(Poll::Ready(runtime::wait(make()?)?)),
     }
 }
 
@@ -86,24 +115,63 @@ pub fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
 ) -> Result<Poll<T>> {
     // Large arguments pass several functions on the way.
     let make = Box::new(make);
+    spawn(arguments, || async move { Box::pin(make()).await })
+}
+
+/// Like [`run`], but this thread makes the future, which can so take its place in a [`crate::SendOrder`].
+pub fn spawn<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    arguments: impl Hash,
+    make: impl FnOnce() -> F,
+) -> Result<Poll<T>> {
     // Tasks with the same result have the same type, so the future's type tells the functions apart.
-    match wait((TypeId::of::<F>(), arguments), || runtime::call(async move { Box::pin(make()).await }))? {
+    match wait((TypeId::of::<F>(), arguments), || runtime::call(make()))? {
         Poll::Ready(joined) => runtime::result(joined).map(Poll::Ready),
         Poll::Pending => Ok(Poll::Pending),
     }
+}
+
+/// Like [`spawn`], for a future that is mostly done at once. It becomes a task only if it has to wait.
+pub fn try_now<T: Send + 'static, F: Future<Output = T> + Send + Unpin + 'static>(
+    arguments: impl Hash,
+    make: impl FnOnce() -> F,
+) -> Result<Poll<T>> {
+    let begin = || {
+        let mut future = make();
+        // Outside of `wait`, whose frames would add to the stack that the caller needs. Without a context, `wait` fails.
+        let first = match runtime::context() {
+            Some(_context) => Pin::new(&mut future).poll(&mut Context::from_waker(Waker::noop())),
+            None => Poll::Pending,
+        };
+        Ok(Box::pin(async move {
+            match first {
+                Poll::Ready(result) => Ok(result),
+                Poll::Pending => runtime::result(runtime::call(future)?.await),
+            }
+        }))
+    };
+    wait(arguments, begin).and_then(|found| match found {
+        Poll::Ready(result) => result.map(Poll::Ready),
+        Poll::Pending => Ok(Poll::Pending),
+    })
 }
 
 impl Call {
     /// A descriptor that is readable when it is worth looking again. Each call returns the same one.
     #[cfg(unix)]
     pub fn descriptor(&self) -> Result<std::os::fd::RawFd> {
-        self.bell.descriptor()
+        let is_pending = self.readiness.is_pending.lock().unpoisoned();
+        let descriptor = self.readiness.bell.descriptor()?;
+        if !*is_pending {
+            self.readiness.bell.lower();
+        }
+        Ok(descriptor)
     }
 
     /// Has this waker called whenever the descriptor would become readable, from now on. It replaces an earlier one.
-    pub fn set_waker(&self, waker: Waker) {
+    pub fn set_waker(&self, waker: Foreign<Waker>) {
+        let waker = Arc::new(waker);
         let earlier = self.waker.lock().unpoisoned().replace(waker.clone());
-        self.bell.call(0, waker);
+        self.readiness.bell.call(0, waker.proxy());
         // Its drop may run the application's code, so no lock is held.
         drop(earlier);
     }
@@ -124,14 +192,16 @@ impl Call {
             _ => Box::new(make()?),
         };
         // Before the look, since the future may be done right after it.
-        self.bell.lower();
+        self.readiness.reset(true);
         if let Some(waker) = &*self.waker.lock().unpoisoned() {
-            self.bell.call(0, waker.clone());
+            self.readiness.bell.call(0, waker.proxy());
         }
-        let found = Pin::new(&mut future).poll(&mut Context::from_waker(&Waker::from(self.bell.clone())));
+        let found = Pin::new(&mut future).poll(&mut Context::from_waker(&Waker::from(self.readiness.clone())));
         if found.is_pending() {
             // A call that is done at once never hashes its arguments.
             *place = Some(Pending { future, arguments: begun_with.unwrap_or_else(|| hash_of(&arguments)) });
+        } else {
+            self.readiness.reset(false);
         }
         Ok(found)
     }
@@ -144,6 +214,24 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn the_descriptor_is_readable_only_while_a_call_is_pending() {
+        use crate::descriptor::is_raised;
+
+        let call = Call::default();
+        let descriptor = call.descriptor().unwrap();
+        assert!(!is_raised(descriptor));
+        let wakes_as_it_ends = std::future::poll_fn(|cx| {
+            cx.waker().wake_by_ref();
+            Poll::Ready(cx.waker().clone())
+        });
+        let Ok(Poll::Ready(late)) = call.look((), || Ok(wakes_as_it_ends)) else { panic!("it is done at once") };
+        assert!(!is_raised(descriptor));
+        late.wake();
+        assert!(!is_raised(descriptor));
+    }
 
     #[test]
     fn a_call_that_is_entered_does_not_wait_and_ends_with_its_drop() {
@@ -158,7 +246,7 @@ mod tests {
         let (mut gone, mut ends) = (Some(gone), Some(Ends(tell)));
         let mut look = || {
             let (gone, ends) = (gone.take(), ends.take());
-            enter(Some(call.clone()));
+            enter(Some(&call));
             let found = run((), move || async move {
                 let _ends = ends;
                 gone.unwrap().await.unwrap()
@@ -167,22 +255,21 @@ mod tests {
             found
         };
         assert_eq!((look(), look()), (Ok(Poll::Pending), Ok(Poll::Pending)));
-        let count = call.bell.count();
+        let count = call.readiness.bell.count();
         go.send(7).unwrap();
-        call.bell.wait(count, None);
+        call.readiness.bell.wait(count, None);
         assert_eq!(look(), Ok(Poll::Ready(7)));
         ended.recv().unwrap();
 
         let (tell, ended) = channel();
         let ends = Ends(tell);
-        enter(Some(call.clone()));
+        enter(Some(&call));
         let waits = wait((), || {
             Ok(Box::pin(async move {
                 let _ends = ends;
                 std::future::pending::<()>().await
             }))
         });
-        enter(None);
         assert_eq!(waits, Ok(Poll::Pending));
         assert!(ended.try_recv().is_err());
         drop(call);

@@ -3,6 +3,8 @@
 //!
 //! - [`fork`] and [`runtime`]: one Tokio runtime for the process, and none in a forked child.
 //! - [`Owned`]: an object of the engine that is dropped where that is safe.
+//! - [`Foreign`]: an object of the program, which the engine's threads never call or drop. [`signals`] has the mask for its code.
+//! - [`exit`]: closing at exit, unseen by the program.
 //! - [`Queue`]: a subscriber's events, for threads that wait, loops that poll a descriptor, futures, and listeners.
 //! - [`Watch`]: the changes of retained values, for the same readers. [`RequestQueue`] is the same for requests.
 //! - [`call`]: calls that do not wait.
@@ -14,9 +16,9 @@
 //! - [`access`]: invitations and grants, with or without a name.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
-//! Each file uses only those before it: error, fork, signals, sigpipe, descriptor, runtime, owned and closing, bell, call,
+//! Each file uses only those before it: error, fork, exit, signals, descriptor, runtime, dispatch, foreign, owned and closing, bell, call,
 //! answering, listening, queue, watch and requests. `access`, `hex`, `log`, `place` with `peek`, `send_order` and `sent_at` stand alone.
-//! On Windows, `windows` takes the place of fork, signals, sigpipe and descriptor.
+//! On Windows, `windows` takes the place of fork, signals and descriptor.
 
 pub mod access;
 mod answering;
@@ -27,7 +29,10 @@ pub mod call;
 pub mod closing;
 #[cfg(unix)]
 mod descriptor;
+mod dispatch;
 mod error;
+pub mod exit;
+mod foreign;
 #[cfg(unix)]
 pub mod fork;
 mod hex;
@@ -47,8 +52,6 @@ mod send_order;
 mod sent_at;
 #[cfg(unix)]
 pub mod signals;
-#[cfg(unix)]
-mod sigpipe;
 #[cfg(test)]
 mod support_test;
 mod watch;
@@ -57,8 +60,10 @@ mod windows;
 
 pub use answering::{Answerer, answer_requests};
 pub use call::Call;
+pub use dispatch::mark_program_thread;
 pub use dtt_core::sync::Unpoisoned;
 pub use error::{Error, Result};
+pub use foreign::{Foreign, in_foreign_executor};
 pub use hex::id_from_hex;
 pub use listening::{Listener, Listeners, Listening};
 pub use owned::Owned;
@@ -68,6 +73,6 @@ pub use send_order::SendOrder;
 pub use sent_at::representable;
 pub use watch::Watch;
 #[cfg(windows)]
-use windows::{descriptor, sigpipe};
+use windows::descriptor;
 #[cfg(windows)]
 pub use windows::{fork, signals};

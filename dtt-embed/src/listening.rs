@@ -21,8 +21,10 @@ use crate::{
     answering::{Answerer, Answering, Callback, inside, wait_for},
     bell::Bell,
     error::Result,
+    exit,
     owned::Owned,
-    runtime, sigpipe,
+    runtime,
+    signals::Mask,
 };
 
 /// The most events that are taken from the engine's queue at once.
@@ -43,6 +45,11 @@ pub trait Listener: Send + 'static {
 
     /// Comes once, after the last event. A listener that was refused does not get it.
     fn end(self);
+
+    /// The signal mask for its calls. The thread that registers it asks.
+    fn mask(&self) -> Mask {
+        Mask::current()
+    }
 }
 
 /// A queue that calls a listener.
@@ -91,8 +98,9 @@ impl Listening {
 
     /// Calls the listener for the events in `batch`, and then for those of the queue.
     pub(crate) fn begin<L: Listener>(self: Arc<Self>, listener: L, batch: VecDeque<Event>) -> Result {
+        let mask = listener.mask();
         runtime::handle()?.spawn(async move {
-            let turn = Turn { batch, listener: Some(listener), done: Done(self.clone()) };
+            let turn = Turn { batch, mask, listener: Some(listener), done: Done(self.clone()) };
             self.run(turn).await;
         });
         Ok(())
@@ -149,7 +157,7 @@ impl Listening {
     }
 
     fn is_stopped(&self) -> bool {
-        self.stopped.load(Ordering::SeqCst)
+        self.stopped.load(Ordering::SeqCst) || exit::has_begun()
     }
 
     fn done(&self) -> MutexGuard<'_, bool> {
@@ -180,11 +188,10 @@ async fn on_a_thread<L: Listener>(turn: Turn<L>) -> Option<Turn<L>> {
         let (tell, told) = oneshot::channel();
         let taken = turn.clone();
         let call = move || {
-            sigpipe::restore();
             let _context = runtime::context();
             let turn = taken.lock().unpoisoned().take();
             // If the runtime has ended, nobody waits for the rest.
-            let _ = tell.send(turn.and_then(|turn| inside(|| turn.take())));
+            let _ = tell.send(turn.and_then(|turn| inside(turn.mask, || turn.take())));
         };
         match std::thread::Builder::new().name("dtt-callback".into()).spawn(call) {
             Ok(_) => return told.await.ok().flatten(),
@@ -197,6 +204,7 @@ async fn on_a_thread<L: Listener>(turn: Turn<L>) -> Option<Turn<L>> {
 /// What a thread needs to call the listener.
 struct Turn<L: Listener> {
     batch: VecDeque<Event>,
+    mask: Mask,
     /// `None` once the end was told.
     listener: Option<L>,
     /// The last field, since it has to be dropped last.
@@ -240,8 +248,10 @@ impl<L: Listener> Drop for Turn<L> {
         let events = self.done.0.events().take();
         drop(events);
         self.batch.clear();
-        if let Some(listener) = self.listener.take() {
-            listener.end();
+        match self.listener.take() {
+            Some(listener) if exit::has_begun() => exit::keep_reachable(listener),
+            Some(listener) => listener.end(),
+            None => {}
         }
     }
 }

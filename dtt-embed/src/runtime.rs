@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     error::{Error, Result},
-    fork, signals, sigpipe,
+    fork, signals,
 };
 
 /// It is never dropped: a runtime cannot end on one of its own threads, and at the end of the process the system
@@ -41,7 +41,6 @@ pub fn handle() -> Result<&'static Handle> {
     }
     let _starting = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
     if RUNTIME.get().is_none() {
-        sigpipe::remember();
         let started = signals::while_blocked(start);
         let runtime = started.map_err(|error| Error::System(format!("the library's threads cannot start: {error}")))?;
         let _ = RUNTIME.set(runtime);
@@ -105,7 +104,7 @@ pub fn context() -> Option<EnterGuard<'static>> {
     }
 }
 
-/// Waits for a future. This works inside a destructor, too, which may run on one of the runtime's threads. It fails
+/// Waits for a future. This works on the runtime's own threads, too. It fails
 /// on a thread whose thread-locals are gone.
 pub fn wait<T>(future: impl Future<Output = T>) -> Result<T> {
     let handle = handle()?;

@@ -1,10 +1,10 @@
-//! The library's threads block asynchronous signals.
+//! The engine's threads block asynchronous signals, and the program's code runs with the program's [`Mask`].
 //!
 //! The system delivers a signal for the process to any thread that does not block it. A program that waits with
 //! `signalfd` or `sigwait` can block signals only on its own threads, so SIGTERM would otherwise end it on one of ours.
 //! A new thread inherits its creator's mask, which covers the threads that the engine starts from the runtime's.
 
-use std::{mem::MaybeUninit, ptr};
+use std::{fmt, mem::MaybeUninit, ptr};
 
 use libc::{c_int, sigset_t};
 
@@ -20,6 +20,42 @@ const UNBLOCKED: [c_int; 8] = [
     libc::SIGSYS,
     libc::SIGTRAP,
 ];
+
+/// What a daemon takes by `signalfd` or `sigwait`, perhaps only after it has registered its callbacks.
+const DAEMON_SIGNALS: [c_int; 7] =
+    [libc::SIGCHLD, libc::SIGHUP, libc::SIGINT, libc::SIGQUIT, libc::SIGTERM, libc::SIGUSR1, libc::SIGUSR2];
+
+/// The signal mask for a piece of the program's code. Garbage collectors stop threads by signals, and child processes inherit the mask.
+#[derive(Clone, Copy)]
+pub struct Mask(sigset_t);
+
+impl fmt::Debug for Mask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Mask").finish_non_exhaustive()
+    }
+}
+
+impl Mask {
+    /// The mask of this thread.
+    pub fn current() -> Self {
+        Self(mask())
+    }
+
+    /// The mask of this thread, with the signals that control a daemon blocked too.
+    pub fn for_c() -> Self {
+        let mut set = mask();
+        for signal in DAEMON_SIGNALS {
+            // SAFETY: the set is initialized.
+            unsafe { libc::sigaddset(&raw mut set, signal) };
+        }
+        Self(set)
+    }
+
+    /// Makes it the mask of this thread.
+    pub(crate) fn apply(&self) {
+        change(libc::SIG_SETMASK, &self.0);
+    }
+}
 
 /// Blocks asynchronous signals on this thread, and on the threads that it starts from now on.
 pub fn block() {
@@ -46,20 +82,6 @@ pub fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
     let _restore = Restore(mask());
     block();
     start()
-}
-
-/// Unblocks one signal on this thread.
-pub(crate) fn unblock(signal: c_int) {
-    let mut set = empty();
-    // SAFETY: the set is initialized.
-    unsafe { libc::sigaddset(&raw mut set, signal) };
-    change(libc::SIG_UNBLOCK, &set);
-}
-
-/// Whether this thread blocks a signal.
-pub(crate) fn is_blocked(signal: c_int) -> bool {
-    // SAFETY: the set is initialized.
-    unsafe { libc::sigismember(&mask(), signal) == 1 }
 }
 
 fn empty() -> sigset_t {
@@ -98,7 +120,8 @@ mod tests {
 
     fn blocked() -> Vec<c_int> {
         let signals = [SIGTERM, SIGINT, SIGHUP, SIGCHLD, SIGPIPE, SIGSEGV, SIGPROF];
-        signals.into_iter().filter(|&signal| is_blocked(signal)).collect()
+        // SAFETY: the set is initialized.
+        signals.into_iter().filter(|&signal| unsafe { libc::sigismember(&mask(), signal) == 1 }).collect()
     }
 
     #[test]
@@ -113,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listeners_thread_blocks_them_too_except_sigpipe() {
+    fn a_listener_has_the_mask_of_the_thread_that_registered_it() {
         struct Looks(Sender<Vec<c_int>>);
         impl Listener for Looks {
             fn call(&mut self, _: Event) {
@@ -124,7 +147,11 @@ mod tests {
         let _inside = inside();
         let (_node, topic) = alone();
         let (tell, told) = channel();
+        let mut own = empty();
+        // SAFETY: the set is initialized.
+        unsafe { libc::sigaddset(&raw mut own, SIGHUP) };
+        Mask(own).apply();
         let _listening = Listening::start(&topic, Looks(tell)).unwrap();
-        assert_eq!(told.recv_timeout(LIMIT).unwrap(), [SIGTERM, SIGINT, SIGHUP, SIGCHLD]);
+        assert_eq!(told.recv_timeout(LIMIT).unwrap(), [SIGHUP]);
     }
 }

@@ -72,6 +72,24 @@ pub mod fork {
 
 /// Threads have no signal masks there.
 pub mod signals {
+    /// It blocks nothing.
+    #[derive(Debug, Clone, Copy)]
+    pub struct Mask;
+
+    impl Mask {
+        /// The only mask.
+        pub fn current() -> Self {
+            Self
+        }
+
+        /// The only mask.
+        pub fn for_c() -> Self {
+            Self
+        }
+
+        pub(crate) fn apply(&self) {}
+    }
+
     /// There is nothing to block.
     pub fn block() {}
 
@@ -79,10 +97,4 @@ pub mod signals {
     pub fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
         start()
     }
-}
-
-/// Writing to a connection that was reset is an error there, and never a signal.
-pub(crate) mod sigpipe {
-    pub(crate) fn remember() {}
-    pub(crate) fn restore() {}
 }

@@ -235,8 +235,8 @@ export interface AccessList {
   names: Record<string, string>
 }
 
-/** Closes nodes and waits for it: for the end of the process. */
-export declare function closeNodes(nodes: Array<Node>): void
+/** Closes the nodes of a thread that exits. For the main thread, that is put off until the program's own `exit` listeners have run. */
+export declare function closeNodes(nodes: Array<Node>, isMainThread: boolean): void
 
 /** A ticket of a new topic. */
 export declare function createTicket(name?: string | undefined | null): string

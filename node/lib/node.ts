@@ -1,7 +1,7 @@
 import { checked, wellFormed } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
-import { atExit, fileURLToPath } from './platform.js';
+import { atExit, fileURLToPath, isMainThread } from './platform.js';
 import type { CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
 import { place, type SecretKey, type Ticket } from './secrets.js';
@@ -52,7 +52,7 @@ const open = new Map<Node, Native>();
 
 // This tells the peers, and takes no longer than closing takes.
 atExit(() => {
-  if (open.size > 0) native.closeNodes([...open.values()]);
+  if (open.size > 0) native.closeNodes([...open.values()], isMainThread);
 });
 
 /**

@@ -53,9 +53,12 @@ pub fn start_node(options: Vec<(String, OptionValue)>, key: Option<Uint8ArraySli
     Call::begin(async move { Ok::<_, Fault>(Node(Owned::new(dtt_core::Node::spawn(config).await?))) })
 }
 
-/// Closes nodes and waits for it: for the end of the process.
+/// Closes the nodes of a thread that exits. For the main thread, that is put off until the program's own `exit` listeners have run.
 #[napi]
-pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>) -> Result<()> {
+pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>, is_main_thread: bool) -> Result<()> {
+    if is_main_thread && dtt_embed::exit::register() {
+        return Ok(());
+    }
     let closing = nodes.iter().map(|node| Ok(node.0.get()?.begin_close())).collect::<Result<Vec<_>>>()?;
     for node in closing {
         node.wait_blocking();

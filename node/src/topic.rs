@@ -46,7 +46,8 @@ impl From<dtt_core::MessageId> for MessageId {
 
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
-        Self(Owned::new(topic), SendOrder::default())
+        let order = SendOrder::of(&topic);
+        Self(Owned::new(topic), order)
     }
 
     fn write(&self, key: String, content: Option<Vec<u8>>, stores: Option<f64>, timeout: f64) -> Result<Call<()>> {

@@ -6,7 +6,7 @@ use std::{
     task::{Wake, Waker},
 };
 
-use dtt_embed::Unpoisoned;
+use dtt_embed::{Unpoisoned, exit};
 use napi::{
     Status,
     bindgen_prelude::Function,
@@ -59,7 +59,8 @@ impl Wake for Wait {
         // JavaScript takes all numbers at once, so it hears of the first one only.
         let is_first = due.len() == 1;
         drop(due);
-        if is_first {
+        // This only queues a call for the event loop, which is gone once the process exits.
+        if is_first && !exit::has_begun() {
             self.bell.ring.call((), ThreadsafeFunctionCallMode::NonBlocking);
         }
     }

@@ -69,6 +69,21 @@ test('process.exit gives its code at any moment, and the peers are told', async 
   );
 });
 
+for (const ending of ['node.unref()', 'process.exit()']) {
+  test(`an exit listener still has its node after ${ending}`, async () => {
+    const topic = await (await start()).join(ending, { secret: 's' });
+    const ended = await run(
+      `const node = await Node.start({ ...options, closeTimeout: '20min' });
+       const topic = await node.join('${ending}', { secret: 's' });
+       await topic.joined();
+       process.on('exit', () => void topic.broadcast('goodbye'));
+       ${ending};`,
+    );
+    assert.deepEqual(ended, [0, '', '']);
+    assert.equal(String((await next(topic, 'received')).content), 'goodbye');
+  });
+}
+
 test('process.exit waits for an open request as long as closeTimeout allows', async () => {
   const topic = await (await start()).join('drains', { secret: 's' });
   let exits: (pid: number) => void = () => {};

@@ -33,7 +33,8 @@ pub(crate) struct Topic(Engine<dtt_core::Topic>, SendOrder);
 
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
-        Self(Engine::new(topic), SendOrder::default())
+        let order = SendOrder::of(&topic);
+        Self(Engine::new(topic), order)
     }
 
     fn write(&self, key: String, content: Option<Vec<u8>>, stores: Option<usize>, timeout: f64) -> PyResult<Call> {

@@ -61,14 +61,11 @@ impl Topic {
         let began = Date::now();
         Ok(Call::done(async move {
             // A wait for keepers holds up no later write.
-            let _turn = Some(writing.lock().await).filter(|_| stores.is_none());
+            let turn = writing.lock().await;
             let waited = Duration::from_secs(((Date::now() - began) / 1000.0) as u64);
             let options = SetOptions::default().timeout(limit.saturating_sub(waited));
             let options = stores.map_or(options, |it| options.stores(usize::try_from(it).unwrap_or(usize::MAX)));
-            match content {
-                Some(content) => topic.set_with(&key, content, options).await,
-                None => topic.delete_with(&key, options).await,
-            }
+            topic.write_in_turn(&key, content, options, turn).await
         }))
     }
 }

@@ -7,7 +7,7 @@ use std::{
     task::{Poll, Wake},
 };
 
-use dtt_embed::{Call, call, runtime};
+use dtt_embed::{Call, Foreign, call, runtime, signals::Mask};
 
 use super::{
     entry::{Outcome, entry, release},
@@ -26,6 +26,8 @@ use super::{
 ///
 /// A dtt_call_t serves one call at a time, and then further ones. While one is pending, a function that would wait returns DTT_BUSY and
 /// does nothing, unless it repeats that call: the same function with equal arguments. Only its time limit may differ, and the first counts.
+///
+/// A topic's broadcasts take effect in the order in which they were begun, also with several dtt_call_t. So do its writes of values.
 ///
 /// dtt_testnet_new, dtt_events_recv and the functions that end in _close wait all the same. An event loop uses dtt_events_fd,
 /// dtt_topic_close_async and dtt_node_close_async instead.
@@ -49,13 +51,15 @@ pub unsafe extern "C" fn dtt_call_new(out: *mut *mut dtt_call_t, error: *mut *mu
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_call_enter(call: *mut dtt_call_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
-        call::enter(handle::borrow_optional(call.cast_const(), "call")?.map(|call| call.0.clone()));
+        call::enter(handle::borrow_optional(call.cast_const(), "call")?.map(|call| &call.0));
         Ok(())
     })
 }
 
 /// A descriptor that is readable when a function that has returned DTT_EMPTY should be called again. Sometimes that is too early, and
-/// it returns DTT_EMPTY once more. Otherwise like dtt_events_fd: the descriptor belongs to the dtt_call_t, and each call returns the
+/// it returns DTT_EMPTY once more. It is not readable while no call is pending.
+///
+/// Otherwise like dtt_events_fd: the descriptor belongs to the dtt_call_t, and each call returns the
 /// same one. Any thread. DTT_OK, DTT_SYSTEM (no descriptor is left), DTT_NULL, DTT_BAD_HANDLE.
 #[cfg(not(windows))]
 #[unsafe(no_mangle)]
@@ -71,8 +75,8 @@ pub unsafe extern "C" fn dtt_call_fd(
     })
 }
 
-/// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It may run
-/// on any thread, also inside a dtt function. It must be quick, must not throw, and must not call dtt functions.
+/// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It runs
+/// on a thread of the library. It must be quick, must not throw, and must not call dtt functions.
 pub type dtt_call_callback_t = Option<extern "C" fn(userdata: *mut c_void)>;
 
 /// A callback that is not NULL.
@@ -80,9 +84,7 @@ struct Function(extern "C" fn(*mut c_void), Userdata);
 
 impl Wake for Function {
     fn wake(self: Arc<Self>) {
-        if !crate::exit::has_begun() {
-            (self.0)(self.1.pointer());
-        }
+        (self.0)(self.1.pointer());
     }
 }
 
@@ -102,12 +104,14 @@ pub unsafe extern "C" fn dtt_call_set_callback(
     entry(error, || {
         let call = handle::borrow(call, "call")?;
         let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
-        call.0.set_waker(Arc::new(Function(function, Userdata::new(userdata, destructor))).into());
+        let waker = Arc::new(Function(function, Userdata::new(userdata, destructor)));
+        call.0.set_waker(Foreign::new(waker.into(), Mask::for_c()));
         Ok(())
     })
 }
 
-/// Frees a dtt_call_t, and ends what has begun with it and is not done. It never waits. NULL is fine. Any thread.
+/// Frees a dtt_call_t, and ends what has begun with it and is not done. A thread that has entered it leaves it. It never waits. NULL is
+/// fine. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_call_free(call: *mut dtt_call_t) {
     release(|| drop(handle::take(call)));
@@ -138,7 +142,7 @@ pub(super) fn unblock(arguments: impl Hash, work: impl FnOnce() -> Outcome + Sen
     runtime::result(joined)?
 }
 
-fn done<T>(found: Poll<T>) -> Outcome<T> {
+pub(super) fn done<T>(found: Poll<T>) -> Outcome<T> {
     match found {
         Poll::Ready(result) => Ok(result),
         Poll::Pending => Err(Fault::new(DTT_EMPTY, "")),

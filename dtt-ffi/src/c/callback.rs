@@ -3,7 +3,7 @@
 use std::{ffi::c_void, mem::ManuallyDrop};
 
 use dtt_core::Event;
-use dtt_embed::Listener;
+use dtt_embed::{Listener, signals::Mask};
 
 use super::{
     event::dtt_event_t,
@@ -30,9 +30,11 @@ impl Callback {
 
 impl Listener for Callback {
     fn call(&mut self, event: Event) {
-        if !crate::exit::has_begun() {
-            (self.function)(self.userdata.pointer(), Tagged::new(dtt_event_t::new(event)).view());
-        }
+        (self.function)(self.userdata.pointer(), Tagged::new(dtt_event_t::new(event)).view());
+    }
+
+    fn mask(&self) -> Mask {
+        Mask::for_c()
     }
 
     fn end(self) {

@@ -1,8 +1,8 @@
-//! Every call begins here. This stops panics and calls in forked children.
+//! Every call begins here. This stops panics, calls in forked children, and returns into a program that has exited.
 
 use std::{any::Any, panic::AssertUnwindSafe};
 
-use dtt_embed::{fork, runtime};
+use dtt_embed::{exit, fork, mark_program_thread, runtime};
 
 pub(super) use super::fault::{Fault, Outcome};
 use super::{
@@ -28,7 +28,8 @@ pub(super) fn entry(error: *mut *mut dtt_error_t, call: impl FnOnce() -> Outcome
 
 /// Runs a call that returns no status. If it fails, in a forked child for example, it returns `otherwise`.
 pub(super) fn answer<T>(otherwise: T, call: impl FnOnce() -> Outcome<T>) -> T {
-    guarded(call).unwrap_or(otherwise)
+    // The answer may be that something is closed.
+    guarded(call).inspect(|_| exit::park_if_exiting()).unwrap_or(otherwise)
 }
 
 /// The same for a call that only reads the handle itself, without a lock. This works in a forked child, too.
@@ -55,8 +56,10 @@ pub(super) fn release(free: impl FnOnce()) {
 }
 
 fn guarded<T>(call: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
-    fork::guard()?;
-    caught(call)
+    fork::check()?;
+    mark_program_thread();
+    // Closing at exit shows as a failure. Other calls return, since their thread may hold a lock that the exit needs.
+    caught(call).inspect_err(|_| exit::park_if_exiting())
 }
 
 fn caught<T>(call: impl FnOnce() -> Outcome<T>) -> Outcome<T> {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use dtt_core::Topic;
-use dtt_embed::{Listeners, Next, Queue, ReadLog, closing};
+use dtt_embed::{Listeners, Next, Queue, ReadLog, closing, exit};
 
 use super::{
     callback::{Callback, dtt_event_callback_t},
@@ -62,6 +62,12 @@ impl dtt_events_t {
     }
 }
 
+fn give(event: dtt_core::Event, out: Out<*mut dtt_event_t>) {
+    // Closing at exit causes events, too.
+    exit::park_if_exiting();
+    out.give(dtt_event_t::new(event));
+}
+
 fn ended() -> Fault {
     Fault::new(DTT_CLOSED, "the event queue is closed, and everything in it has been read")
 }
@@ -79,7 +85,7 @@ pub unsafe extern "C" fn dtt_events_recv(
     entry(error, || {
         let (out, events) = (Out::new(out, "out")?, handle::borrow(events, "events")?);
         match events.0.recv((timeout_ms != u64::MAX).then(|| Duration::from_millis(timeout_ms)))? {
-            Next::Event(event) => out.give(dtt_event_t::new(event)),
+            Next::Event(event) => give(event, out),
             Next::Nothing => return Err(Fault::new(DTT_TIMEOUT, format!("no event came within {timeout_ms} ms"))),
             Next::End => return Err(ended()),
         }
@@ -100,7 +106,7 @@ pub unsafe extern "C" fn dtt_events_try_recv(
     let status = entry(error, || {
         let (out, events) = (Out::new(out, "out")?, handle::borrow(events, "events")?);
         match events.0.next()? {
-            Next::Event(event) => out.give(dtt_event_t::new(event)),
+            Next::Event(event) => give(event, out),
             Next::Nothing => is_empty = true,
             Next::End => return Err(ended()),
         }
@@ -168,6 +174,7 @@ pub unsafe extern "C" fn dtt_events_set_callback(
 /// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_events_close(events: *mut dtt_events_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    exit::unpark();
     entry(error, || Ok(handle::borrow(events, "events")?.0.close(Instant::now() + closing::CALLBACK_LIMIT)?))
 }
 

@@ -8,6 +8,8 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
+use dtt_embed::{Foreign, signals::Mask};
+
 use super::{
     fault::{Fault, Outcome},
     status::dtt_status_t::*,
@@ -219,6 +221,11 @@ impl Userdata {
         Self { pointer, destructor }
     }
 
+    /// For the engine's threads, which must not call the program. It gets the mask of the calling thread.
+    pub(super) fn into_foreign(self) -> Foreign<Self> {
+        Foreign::new(self, Mask::for_c())
+    }
+
     pub(super) fn pointer(&self) -> *mut c_void {
         self.pointer
     }
@@ -226,10 +233,7 @@ impl Userdata {
 
 impl Drop for Userdata {
     fn drop(&mut self) {
-        let Some(destructor) = self.destructor.take() else { return };
-        if crate::exit::has_begun() {
-            crate::exit::keep_reachable(self.pointer);
-        } else {
+        if let Some(destructor) = self.destructor {
             destructor(self.pointer);
         }
     }

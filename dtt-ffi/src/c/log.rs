@@ -70,12 +70,11 @@ pub unsafe extern "C" fn dtt_log_set_callback(
 }
 
 fn sink(callback: extern "C" fn(*mut c_void, i32, *const c_char, *const c_char), userdata: Userdata) -> Sink {
+    let userdata = Arc::new(userdata.into_foreign());
     Arc::new(move |level, target, text| {
         let [target, text] =
             [target, &text].map(|text| CString::new(text.replace('\0', "\u{FFFD}")).unwrap_or_default());
-        if !crate::exit::has_begun() {
-            callback(userdata.pointer(), number(level), target.as_ptr(), text.as_ptr());
-        }
+        userdata.call(move |userdata| callback(userdata.pointer(), number(level), target.as_ptr(), text.as_ptr()));
     })
 }
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, Topic, TopicId, parse};
-use dtt_embed::{Listeners, fork};
+use dtt_embed::{Listeners, exit};
 use zeroize::Zeroizing;
 
 use super::{
@@ -57,6 +57,7 @@ pub unsafe extern "C" fn dtt_node_spawn(
             Some(config) => config.held().to_node_config(),
             None => NodeConfig::default(),
         };
+        crate::exit::link_handler();
         let node = call::run(identity, || Node::spawn(config))??;
         out.give(dtt_node_t { node, listeners: Arc::default() });
         Ok(())
@@ -147,7 +148,7 @@ impl dtt_node_t {
     }
 
     fn close(&self) -> Outcome {
-        fork::check()?;
+        exit::unpark();
         // Peers that were not told in time notice it by their own time-outs.
         let closed = self.node.begin_close().wait_blocking();
         let quiet = self.listeners.wait_for_all(Instant::now() + closed.time_left);

@@ -6,7 +6,6 @@ use dtt_core::{Event, MessageId, parse};
 use dtt_embed::{ReadLog, closing};
 
 use super::{
-    call,
     entry::{entry, peek},
     error::dtt_error_t,
     event::dtt_event_t,
@@ -16,7 +15,7 @@ use super::{
     members::dtt_members_t,
     requests::time_limit,
     status::dtt_status_t,
-    topic::{dtt_topic_t, payload},
+    topic::{dtt_topic_t, on_heap, payload},
 };
 
 /// Takes an event queue that goes on where the program stopped. First it has every message of the topic's log after a cursor, and
@@ -80,7 +79,7 @@ fn read_log(
 /// DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_flush(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || Ok(handle::borrow(topic, "topic")?.run((), |topic| async move { topic.flush().await })??))
+    entry(error, || handle::borrow(topic, "topic")?.run_in_order((), |order, topic| order.flush(topic)))
 }
 
 /// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of the file, and replaces the
@@ -94,8 +93,7 @@ pub unsafe extern "C" fn dtt_topic_backup(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, path) = (handle::borrow(topic, "topic")?, handle::text(path, "path")?);
-        let copy = path.to_owned();
-        Ok(topic.run(path, |topic| async move { topic.backup(copy).await })??)
+        topic.run_in_order(path, |order, topic| order.backup(topic, path.into()))
     })
 }
 
@@ -149,14 +147,11 @@ pub unsafe extern "C" fn dtt_topic_post(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let topic = &handle::borrow(topic, "topic")?.topic;
+        let topic = handle::borrow(topic, "topic")?;
         let author = handle::room(author, DTT_ID_LEN, "author")?;
         let (session, number) = (Out::new(session, "session")?, Out::new(number, "number")?);
-        let data = payload(data, length, topic.max_message_size())?;
-        let id = call::wait((topic.instance(), data), || {
-            let (topic, data) = (topic.clone(), data.to_vec());
-            Box::pin(async move { topic.post(data).await })
-        })??;
+        let data = payload(data, length, topic.topic.max_message_size())?;
+        let id = topic.send(data, |topic, data| async move { on_heap(|| topic.post(data)).await })?;
         author.copy_from_slice(id.author.as_bytes());
         session.set(id.session);
         number.set(id.number);

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::{EndpointId, HandlerPermit, Request, parse};
-use dtt_embed::{Answerer, RequestQueue, Unpoisoned, request_any_options};
+use dtt_embed::{Answerer, Foreign, RequestQueue, Unpoisoned, request_any_options, signals::Mask};
 
 use super::{
     call,
@@ -78,7 +78,7 @@ pub type dtt_request_callback_t = Option<extern "C" fn(userdata: *mut c_void, re
 #[derive(Clone)]
 pub(super) struct Handler {
     function: extern "C" fn(*mut c_void, *mut dtt_request_t),
-    userdata: Arc<Userdata>,
+    userdata: Arc<Foreign<Userdata>>,
 }
 
 impl Handler {
@@ -89,7 +89,7 @@ impl Handler {
         destructor: dtt_destructor_t,
     ) -> Outcome<Self> {
         let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
-        Ok(Self { function, userdata: Arc::new(Userdata::new(userdata, destructor)) })
+        Ok(Self { function, userdata: Arc::new(Userdata::new(userdata, destructor).into_foreign()) })
     }
 
     /// Answers the requests of this topic from now on.
@@ -108,9 +108,13 @@ struct Function {
 impl Answerer for Function {
     fn answer(&self, request: Request, running: Arc<HandlerPermit>) {
         let request = dtt_request_t { request, limit: self.limit, running: Mutex::new(Some(running)) };
-        if !crate::exit::has_begun() {
-            (self.handler.function)(self.handler.userdata.pointer(), handle::into_pointer(request));
+        if let Some(userdata) = self.handler.userdata.get() {
+            (self.handler.function)(userdata.pointer(), handle::into_pointer(request));
         }
+    }
+
+    fn mask(&self) -> Mask {
+        self.handler.userdata.mask()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Secret rotations: the application's own, by callback, and the default one.
 
-use std::ffi::c_void;
+use std::{ffi::c_void, panic::resume_unwind, sync::Arc};
 
 use dtt_core::{RotationHandle, SecretRotation};
+use dtt_embed::Foreign;
 
 use super::{
     entry::entry,
@@ -29,26 +30,38 @@ type Derive = extern "C" fn(*mut c_void, *const u8, u64, *const u8, *mut u8);
 
 pub(super) struct CallbackRotation {
     derive: Derive,
-    userdata: Userdata,
+    userdata: Arc<Foreign<Userdata>>,
+    /// Both pointers. They do not change as long as a topic uses them.
+    identity: u128,
 }
 
 impl CallbackRotation {
     pub(super) fn new(derive: Derive, userdata: Userdata) -> Self {
-        Self { derive, userdata }
+        let identity = (derive as usize as u128) << 64 | userdata.pointer() as usize as u128;
+        Self { derive, userdata: Arc::new(userdata.into_foreign()), identity }
     }
 }
 
 impl SecretRotation for CallbackRotation {
     fn derive(&self, topic_hash: [u8; 32], unix_minute: u64, initial_secret_hash: [u8; 32]) -> [u8; 32] {
-        let mut seed = [0; 32];
-        let (topic, secret) = (topic_hash.as_ptr(), initial_secret_hash.as_ptr());
-        (self.derive)(self.userdata.pointer(), topic, unix_minute, secret, seed.as_mut_ptr());
-        seed
+        let derive = self.derive;
+        let seed = self.userdata.call(move |userdata| {
+            let mut seed = [0; 32];
+            derive(
+                userdata.pointer(),
+                topic_hash.as_ptr(),
+                unix_minute,
+                initial_secret_hash.as_ptr(),
+                seed.as_mut_ptr(),
+            );
+            seed
+        });
+        // If a rotation unwinds, the engine closes its topic. A panic would also write to stderr.
+        seed.unwrap_or_else(|| resume_unwind(Box::new("a secret rotation cannot be called")))
     }
 
-    /// Both pointers. They do not change as long as a topic uses them.
     fn identity(&self) -> Option<u128> {
-        Some((self.derive as usize as u128) << 64 | self.userdata.pointer() as usize as u128)
+        Some(self.identity)
     }
 }
 

@@ -41,8 +41,8 @@ pub enum dtt_status_t {
     DTT_LOST = 14,
     /// The library panicked. The message is the panic's text. Nothing else is affected. Please report it.
     DTT_PANIC = 100,
-    /// This process was forked from one that used the library. The child cannot use the parent's handles or threads;
-    /// start the library in the child only if the parent never did, or use exec.
+    /// This process was forked from one in which the library had started threads, as for a node or a testnet. The child has none of them:
+    /// fork before that, or use exec.
     DTT_FORKED = 101,
     /// There is nothing now. This is not an error: dtt_events_try_recv returns it if no event waits.
     DTT_EMPTY = 102,

@@ -35,6 +35,7 @@ pub unsafe extern "C" fn dtt_testnet_new(
     entry(error, || {
         let out = Out::new(out, "out")?;
         let nodes = if nodes == 0 { Testnet::DEFAULT_NODES } else { nodes };
+        dtt_embed::fork::guard()?;
         // Its threads inherit the mask of this one, which is the program's.
         let testnet = signals::while_blocked(|| Testnet::with_nodes(nodes))?;
         let bootstrap = CString::new(testnet.bootstrap().join(",")).unwrap_or_default();

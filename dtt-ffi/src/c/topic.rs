@@ -3,12 +3,18 @@
 use std::{
     ffi::c_char,
     hash::Hash,
+    pin::Pin,
     sync::Arc,
+    task::Poll,
     time::{Duration, Instant},
 };
 
 use dtt_core::{EndpointAddr, EndpointId, Protocol, Topic, parse};
-use dtt_embed::{Listeners, fork};
+use dtt_embed::{
+    Listeners, SendOrder,
+    call::{spawn, try_now},
+    exit,
+};
 
 use super::{
     call,
@@ -28,6 +34,7 @@ use super::{
 pub struct dtt_topic_t {
     pub(super) topic: Topic,
     pub(super) listeners: Arc<Listeners>,
+    order: SendOrder,
 }
 
 impl Opaque for dtt_topic_t {
@@ -36,7 +43,7 @@ impl Opaque for dtt_topic_t {
 
 impl dtt_topic_t {
     pub(super) fn new(topic: Topic, listeners: Arc<Listeners>) -> Self {
-        Self { topic, listeners }
+        Self { order: SendOrder::of(&topic), topic, listeners }
     }
 
     /// Calls a function with the topic on the library's threads. `arguments` are those that a repeated call must not change.
@@ -49,8 +56,28 @@ impl dtt_topic_t {
         call::run((self.topic.instance(), arguments), || run(topic))
     }
 
+    /// Like [`Self::run`], for a call that takes its place among the topic's broadcasts or writes.
+    pub(super) fn run_in_order<F: Future<Output = dtt_core::Result<()>> + Send + 'static>(
+        &self,
+        arguments: impl Hash,
+        begin: impl FnOnce(&SendOrder, Topic) -> F,
+    ) -> Outcome {
+        let begin = || Box::pin(begin(&self.order, self.topic.clone()));
+        outcome(spawn((self.topic.instance(), arguments), begin))
+    }
+
+    /// Sends a message after all earlier ones. It begins on this thread, since another one would cost more than most messages do.
+    pub(super) fn send<T: Send + 'static, F: Future<Output = dtt_core::Result<T>> + Send + 'static>(
+        &self,
+        data: &[u8],
+        send: impl FnOnce(Topic, Vec<u8>) -> F,
+    ) -> Outcome<T> {
+        let begin = || Box::pin(self.order.enqueue(send(self.topic.clone(), data.to_vec())));
+        outcome(try_now((self.topic.instance(), data), begin))
+    }
+
     fn close(&self) -> Outcome {
-        fork::check()?;
+        exit::unpark();
         let closed = self.topic.begin_close().wait_blocking();
         // No further callback may begin, even if closing failed.
         let quiet = self.listeners.wait_for_topic(&self.topic, Instant::now() + closed.time_left);
@@ -62,6 +89,15 @@ impl dtt_topic_t {
         }
         Ok(quiet?)
     }
+}
+
+fn outcome<T>(found: dtt_embed::Result<Poll<dtt_core::Result<T>>>) -> Outcome<T> {
+    Ok(call::done(found?)??)
+}
+
+/// Makes a large future in a frame of its own, so that polling it needs less of the caller's stack.
+pub(super) fn on_heap<F: Future>(make: impl FnOnce() -> F) -> Pin<Box<F>> {
+    Box::pin(make())
 }
 
 /// Takes an event queue for the caller alone. The first queue of a handle has collected events since the topic was
@@ -87,7 +123,7 @@ pub unsafe extern "C" fn dtt_topic_subscribe(
 /// content that does not fit into a gossip message.
 ///
 /// Without a neighbor nobody hears the message, although the call returns DTT_OK. So call dtt_topic_wait_joined first.
-/// A member that joins later gets it only if it asks for the history (the option `delivery.history`).
+/// A member that joins later gets it only within `delivery.recent` (3 s), or if it asks for earlier messages (`delivery.history`).
 ///
 /// On a topic of protocol version 1, nobody fetches messages, and an identical payload within about 90 s is dropped as a
 /// duplicate.
@@ -103,13 +139,9 @@ pub unsafe extern "C" fn dtt_topic_broadcast(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let topic = &handle::borrow(topic, "topic")?.topic;
-        let data = payload(data, length, topic.max_message_size())?;
-        // Another thread would cost more than most messages do.
-        Ok(call::wait((topic.instance(), data), || {
-            let (topic, data) = (topic.clone(), data.to_vec());
-            Box::pin(async move { topic.broadcast(data).await })
-        })??)
+        let topic = handle::borrow(topic, "topic")?;
+        let data = payload(data, length, topic.topic.max_message_size())?;
+        topic.send(data, |topic, data| async move { on_heap(|| topic.broadcast(data)).await })
     })
 }
 
@@ -123,12 +155,9 @@ pub unsafe extern "C" fn dtt_topic_broadcast_neighbors(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let topic = &handle::borrow(topic, "topic")?.topic;
-        let data = payload(data, length, topic.room())?;
-        Ok(call::wait((topic.instance(), data), || {
-            let (topic, data) = (topic.clone(), data.to_vec());
-            Box::pin(async move { topic.broadcast_neighbors(data).await })
-        })??)
+        let topic = handle::borrow(topic, "topic")?;
+        let data = payload(data, length, topic.topic.room())?;
+        topic.send(data, |topic, data| async move { on_heap(|| topic.broadcast_neighbors(data)).await })
     })
 }
 

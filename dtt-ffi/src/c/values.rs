@@ -7,8 +7,8 @@ use std::{
     time::UNIX_EPOCH,
 };
 
-use dtt_core::{Error, SetOptions, Value};
-use dtt_embed::{Watch, representable};
+use dtt_core::{Error, Value};
+use dtt_embed::{Watch, exit, representable};
 
 use super::{
     call,
@@ -81,15 +81,12 @@ pub unsafe extern "C" fn dtt_topic_set(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let (topic, key) = (handle::borrow(topic, "topic")?, handle::text(key, "key")?.to_owned());
+        let (topic, key) = (handle::borrow(topic, "topic")?, handle::text(key, "key")?);
         if length > Value::MAX_CONTENT {
             return Err(Error::ValueTooLarge { size: length, limit: Value::MAX_CONTENT }.into());
         }
         let data = handle::bytes(data, length, "data")?;
-        let (content, options) = (data.to_vec(), options(stores, timeout_ms)?);
-        Ok(topic.run((key.clone(), data, stores), move |topic| async move {
-            topic.set_with(&key, content, options).await
-        })??)
+        write(topic, key, Some(data), stores, timeout_ms)
     })
 }
 
@@ -103,17 +100,22 @@ pub unsafe extern "C" fn dtt_topic_delete(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let (topic, key) = (handle::borrow(topic, "topic")?, handle::text(key, "key")?.to_owned());
-        let options = options(stores, timeout_ms)?;
-        Ok(topic.run((key.clone(), stores), move |topic| async move { topic.delete_with(&key, options).await })??)
+        let (topic, key) = (handle::borrow(topic, "topic")?, handle::text(key, "key")?);
+        write(topic, key, None, stores, timeout_ms)
     })
 }
 
-fn options(stores: i32, timeout_ms: u64) -> Outcome<SetOptions> {
-    let options = SetOptions::default().timeout(time_limit(timeout_ms));
+fn write(topic: &dtt_topic_t, key: &str, content: Option<&[u8]>, stores: i32, timeout_ms: u64) -> Outcome {
+    let stores = store_count(stores)?;
+    topic.run_in_order((key, content, stores), |order, topic| {
+        order.write(topic, key.to_owned(), content.map(<[u8]>::to_vec), stores, time_limit(timeout_ms))
+    })
+}
+
+fn store_count(stores: i32) -> Outcome<Option<usize>> {
     match usize::try_from(stores) {
-        Ok(stores) => Ok(options.stores(stores)),
-        Err(_) if stores == DTT_NO_STORES => Ok(options),
+        Ok(stores) => Ok(Some(stores)),
+        Err(_) if stores == DTT_NO_STORES => Ok(None),
         Err(_) => {
             let problem = format!("stores: {stores} is given, a count from 0 or DTT_NO_STORES is needed");
             Err(Fault::new(DTT_INVALID_ARGUMENT, problem))
@@ -226,6 +228,7 @@ pub unsafe extern "C" fn dtt_watch_next(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_watch_close(watch: *mut dtt_watch_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
+        exit::unpark();
         handle::borrow(watch, "watch")?.0.discard();
         Ok(())
     })

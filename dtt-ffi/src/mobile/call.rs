@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use dtt_core::{CancellationToken, Closing};
-use dtt_embed::{Owned, Unpoisoned, closing::CALLBACK_LIMIT, runtime};
+use dtt_embed::{Owned, Unpoisoned, closing::CALLBACK_LIMIT, exit, in_foreign_executor, runtime};
 
 use super::error::RawError;
 
@@ -38,17 +38,12 @@ where
     RawError: From<E>,
 {
     let call = async move {
-        let result = match cancel {
+        match cancel {
             None => Some(call.await),
             Some(cancel) => cancel.token.run_until_cancelled(call).await,
-        };
-        if crate::exit::has_begun() {
-            // The end of this task would wake the caller, and a virtual machine that has ended blocks the thread that calls it.
-            std::future::pending::<()>().await;
         }
-        result
     };
-    match runtime::call(call)?.await {
+    match in_foreign_executor(runtime::call(call)?).await {
         Ok(Some(result)) => Ok(result?),
         Ok(None) => Err(RawError::Cancelled),
         Err(error) => Err(RawError::internal(format!("a call failed: {error}"))),
@@ -100,6 +95,10 @@ impl<T> Held<T> {
     where
         T: Clone,
     {
+        // The library's own tasks come here too, and closing needs their threads.
+        if tokio::runtime::Handle::try_current().is_err() {
+            exit::park_if_exiting();
+        }
         let value = self.value.get()?.lock().unpoisoned().clone();
         value.ok_or_else(|| dtt_core::Error::Closed(self.what).into())
     }

@@ -51,18 +51,12 @@ struct Ear(Arc<dyn EventListener>);
 
 impl Listener for Ear {
     fn call(&mut self, next: dtt_core::Event) {
-        if let Some(event) = event(next)
-            && !crate::exit::has_begun()
-        {
+        if let Some(event) = event(next) {
             warn(self.0.on_event(event));
         }
     }
 
     fn end(self) {
-        if crate::exit::has_begun() {
-            // Dropping it would call the program too.
-            return std::mem::forget(self);
-        }
         warn(self.0.on_end());
     }
 }

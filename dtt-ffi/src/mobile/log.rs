@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use dtt_embed::log::{self, LEVELS, Level};
+use dtt_embed::{
+    Foreign,
+    log::{self, LEVELS, Level},
+    signals::Mask,
+};
 
 use super::{call::Outcome, error::RawError};
 
@@ -42,11 +46,10 @@ pub fn set_log_listener(level: LogLevel, listener: Option<Arc<dyn LogListener>>)
     }
     let listener = listener.filter(|_| level != LogLevel::Off);
     log::set(listener.map(|listener| {
-        let sink = move |level, target: &str, text| {
+        let listener = Arc::new(Foreign::new(listener, Mask::current()));
+        let sink = move |level, target: &'static str, text| {
             // If the log fails, there is no place to report it.
-            if !crate::exit::has_begun() {
-                let _ = listener.on_line(LogLevel::of(level), target.to_owned(), text);
-            }
+            let _ = listener.call(move |listener| listener.on_line(LogLevel::of(level), target.to_owned(), text));
         };
         (level as usize, Arc::new(sink) as log::Sink)
     }));

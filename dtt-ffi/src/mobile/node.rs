@@ -9,7 +9,7 @@ use std::{
 };
 
 use dtt_core::{JoinOptions, Node, Topic, wire::v2::TopicKeys};
-use dtt_embed::{Unpoisoned, runtime};
+use dtt_embed::{Foreign, Unpoisoned, runtime, signals::Mask};
 
 use super::{
     call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
@@ -49,6 +49,7 @@ impl RawNode {
     /// Starts a node. It returns when the sockets are bound.
     #[uniffi::constructor]
     pub async fn spawn(config: NodeConfig, cancel: Option<Arc<RawCancel>>) -> Outcome<Self> {
+        crate::exit::link_handler();
         let node = run(cancel, async move { Ok::<_, RawError>(Node::spawn(config.build()?).await?) }).await?;
         Ok(Self {
             id: node.id().into(),
@@ -202,13 +203,14 @@ impl RawNode {
     async fn open<J: Future<Output = dtt_core::Result<Topic>> + Send>(
         &self,
         id: dtt_core::TopicId,
-        options: RawJoinOptions,
+        mut options: RawJoinOptions,
         cancel: Option<Arc<RawCancel>>,
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
     ) -> Outcome<Arc<RawTopic>> {
         let node = self.node.get()?;
+        let rotation = options.rotation.take().map(|rotation| Foreign::new(rotation, Mask::current()));
         let join = async move {
-            let options = options.build(&id)?;
+            let options = options.build(&id, rotation)?;
             Ok::<_, RawError>(join(node, options).await?)
         };
         let topic = match run(cancel, join).await {

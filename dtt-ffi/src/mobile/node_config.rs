@@ -12,7 +12,7 @@ use super::{
     ids::NodeId,
     millis::Millis,
     options::{NodeConfig, TopicConfig},
-    rotation::{self, SecretRotation},
+    rotation::{self, ForeignRotation, SecretRotation},
 };
 
 /// How a topic is joined.
@@ -63,14 +63,14 @@ impl NodeConfig {
 }
 
 impl RawJoinOptions {
-    pub(super) fn build(self, topic: &dtt_core::TopicId) -> Outcome<CoreJoin> {
+    pub(super) fn build(self, topic: &dtt_core::TopicId, rotation: Option<ForeignRotation>) -> Outcome<CoreJoin> {
         let mut join = CoreJoin::default();
         if let Some(config) = self.config {
             let mut options = Options::new();
             config.set_all(&mut options)?;
             join = join.options(options);
         }
-        if let Some(rotation) = self.rotation {
+        if let Some(rotation) = rotation {
             join = join.rotation(rotation::handle(rotation, self.rotation_number, topic)?);
         }
         let access = self.access.unwrap_or_default();

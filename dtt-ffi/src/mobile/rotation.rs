@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dtt_core::{RotationHandle, unix_minute};
+use dtt_embed::Foreign;
 use tokio::{runtime::Handle, task::block_in_place};
 
 use super::{
@@ -35,24 +36,28 @@ pub fn default_rotation(topic: TopicId, unix_minute: u64, secret_hash: Vec<u8>) 
     Ok(RotationHandle::default().derive(topic.parse()?.hash(), unix_minute, secret_hash).to_vec())
 }
 
-struct Foreign {
-    rotation: Arc<dyn SecretRotation>,
+/// An application's rotation, as the engine may hold it.
+pub(super) type ForeignRotation = Foreign<Arc<dyn SecretRotation>>;
+
+struct Adapter {
+    rotation: Arc<ForeignRotation>,
     /// Each time the application passes the same object, it is another one here.
     number: u64,
 }
 
-impl Foreign {
+impl Adapter {
     fn try_derive(&self, topic: [u8; 32], unix_minute: u64, secret_hash: [u8; 32]) -> Outcome<[u8; 32]> {
         let topic = (&dtt_core::TopicId::from_hash(&topic)).into();
-        let derive = || self.rotation.derive(topic, unix_minute, secret_hash.to_vec());
+        let derive = || self.rotation.call(move |rotation| rotation.derive(topic, unix_minute, secret_hash.to_vec()));
         // It may take long, so the thread's other tasks move to other threads.
         let seed = if Handle::try_current().is_ok() { block_in_place(derive) } else { derive() };
+        let seed = seed.ok_or_else(|| dtt_embed::Error::System("no thread can call the rotation".to_owned()))?;
         let seed = seed.map_err(|error| RawError::argument("rotation", format!("it failed: {error}")))?;
         array(&seed, "rotation")
     }
 }
 
-impl dtt_core::SecretRotation for Foreign {
+impl dtt_core::SecretRotation for Adapter {
     fn derive(&self, topic_hash: [u8; 32], unix_minute: u64, initial_secret_hash: [u8; 32]) -> [u8; 32] {
         self.try_derive(topic_hash, unix_minute, initial_secret_hash).unwrap_or_else(|error| {
             tracing::error!(target: "dtt::rotation", %error, "a secret rotation failed; its topic is closed");
@@ -67,12 +72,8 @@ impl dtt_core::SecretRotation for Foreign {
 }
 
 /// Makes the engine's handle to a foreign rotation, after a trial.
-pub(super) fn handle(
-    rotation: Arc<dyn SecretRotation>,
-    number: u64,
-    topic: &dtt_core::TopicId,
-) -> Outcome<RotationHandle> {
-    let rotation = Foreign { rotation, number };
+pub(super) fn handle(rotation: ForeignRotation, number: u64, topic: &dtt_core::TopicId) -> Outcome<RotationHandle> {
+    let rotation = Adapter { rotation: Arc::new(rotation), number };
     rotation.try_derive(topic.hash(), unix_minute(0), [0; 32])?;
     Ok(RotationHandle::new(rotation))
 }

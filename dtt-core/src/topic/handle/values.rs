@@ -31,7 +31,7 @@ impl Topic {
 
     /// [`Topic::set`] with a time limit, or with a wait for keepers. If that wait times out, the write has happened all the same.
     pub async fn set_with(&self, key: &str, content: impl Into<Bytes>, options: SetOptions) -> Result<()> {
-        Box::pin(self.write_value("set", key, Some(content.into()), options)).await
+        Box::pin(self.write_value("set", key, Some(content.into()), options, ())).await
     }
 
     /// Deletes a key's value on every member. It is a write like [`Topic::set`], and the key keeps its place in `values.size`.
@@ -41,7 +41,20 @@ impl Topic {
 
     /// [`Topic::delete`] with a time limit, or with a wait for keepers.
     pub async fn delete_with(&self, key: &str, options: SetOptions) -> Result<()> {
-        Box::pin(self.write_value("delete", key, None, options)).await
+        Box::pin(self.write_value("delete", key, None, options, ())).await
+    }
+
+    /// Not for programs: sets a value, or without a content deletes it. `turn` is dropped after the write, before the wait for keepers.
+    #[doc(hidden)]
+    pub async fn write_in_turn(
+        &self,
+        key: &str,
+        content: Option<Vec<u8>>,
+        options: SetOptions,
+        turn: impl Sized,
+    ) -> Result<()> {
+        let what = if content.is_some() { "set" } else { "delete" };
+        Box::pin(self.write_value(what, key, content.map(Bytes::from), options, turn)).await
     }
 
     /// The value that this node has for a key now. It asks no other member.
@@ -83,6 +96,7 @@ impl Topic {
         key: &str,
         content: Option<Bytes>,
         options: SetOptions,
+        turn: impl Sized,
     ) -> Result<()> {
         let (SetOptions { stores, timeout: limit }, began) = (options, Instant::now());
         check_key(key)?;
@@ -109,6 +123,7 @@ impl Topic {
             Err(Error::ValueTimeout { what, after: limit, is_written: false, why })
         })?;
         let write = values.write(key, content.as_deref())?;
+        drop(turn);
         let Some(stores) = stores else { return Ok(()) };
         let confirm = async {
             values.confirm(write, stores).await;
