@@ -40,7 +40,7 @@ fn release_ports_and_locks() {
     }
 }
 
-/// Whether a descriptor is a UDP socket with the port of a node.
+/// Whether a descriptor is a UDP socket with a port of the engine.
 fn is_a_nodes(descriptor: i32) -> bool {
     // SAFETY: each address has its own size, and all zeros are a valid address.
     unsafe {
@@ -57,7 +57,7 @@ fn is_a_nodes(descriptor: i32) -> bool {
         }
         // The port has the same place in an IPv4 address.
         let is_ip = [libc::AF_INET, libc::AF_INET6].contains(&i32::from(address.sin6_family));
-        is_ip && dtt_core::node_ports().any(|port| port == u16::from_be(address.sin6_port))
+        is_ip && dtt_core::is_own_port(u16::from_be(address.sin6_port))
     }
 }
 

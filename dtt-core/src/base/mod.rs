@@ -24,6 +24,8 @@ pub(crate) mod overload;
 #[cfg(feature = "net")]
 #[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
 pub(crate) mod platform;
+#[cfg(feature = "net")]
+pub(crate) mod ports;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(crate) mod probe;
 pub(crate) mod random;

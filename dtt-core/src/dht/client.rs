@@ -10,7 +10,6 @@ use std::{
 
 use data_encoding::HEXLOWER;
 use futures_util::future::select;
-use mainline::async_dht::AsyncDht;
 use rand::seq::IteratorRandom;
 use tokio::{
     runtime,
@@ -25,7 +24,7 @@ use super::{
     bootstrap::{BootstrapNodes, ROUTERS},
     fault::DhtFault,
     proto::ExternalAddress,
-    server::{bind_error, serve},
+    server::{Server, bind_error, serve},
     socket::Client,
     timers,
 };
@@ -57,7 +56,7 @@ pub(crate) struct Shared {
     /// Held while the client opens, which may take as long as names take to resolve.
     opening: tokio::sync::Mutex<()>,
     /// The node that serves others, in server mode.
-    server: OnceCell<(SocketAddr, AsyncDht)>,
+    server: OnceCell<(SocketAddr, Server)>,
     pub(crate) counters: DhtCounters,
 }
 

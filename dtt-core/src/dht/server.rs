@@ -11,13 +11,21 @@ use mainline::async_dht::AsyncDht;
 use crate::{
     base::{
         error::{Error, Result},
+        ports::Ports,
         task::spawn_blocking,
     },
     config::DhtConfig,
 };
 
+/// A node that serves until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Server {
+    _node: AsyncDht,
+    _port: Ports,
+}
+
 /// Starts a node, and returns its address.
-pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, AsyncDht)> {
+pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, Server)> {
     let own_config = config.clone();
     let started = spawn_blocking(move || {
         let config = own_config;
@@ -32,7 +40,7 @@ pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, AsyncDht)> {
     let node = started.map_err(|error| bind_error(&config, &error))?.as_async();
     let address = node.info().await.local_addr();
     let ip = if address.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *address.ip() };
-    Ok(((ip, address.port()).into(), node))
+    Ok(((ip, address.port()).into(), Server { _node: node, _port: Ports::of(&[address.into()]) }))
 }
 
 /// Names the option that has asked for what cannot be bound.

@@ -20,6 +20,7 @@ use super::{
 };
 use crate::base::{
     platform::UdpSocket,
+    ports::Ports,
     random,
     sync::Unpoisoned,
     time::{Instant, sleep, sleep_until},
@@ -42,7 +43,7 @@ pub(crate) struct Client {
 #[derive(Debug)]
 struct Inner {
     kad: Kad,
-    socket: Option<StdSocket>,
+    socket: Option<(StdSocket, Ports)>,
     jobs: HashMap<u64, UnboundedSender<Output>>,
 }
 
@@ -99,7 +100,7 @@ impl Client {
     /// Sets the socket. Callers send on it directly, without a switch to the reading thread.
     pub(crate) fn open(&self, socket: &StdSocket) -> Result<()> {
         socket.set_nonblocking(true)?;
-        self.inner().socket = Some(socket.try_clone()?);
+        self.inner().socket = Some((socket.try_clone()?, Ports::of(&[socket.local_addr()?])));
         Ok(())
     }
 
@@ -170,7 +171,7 @@ impl Inner {
         while let Some(output) = self.kad.next_output() {
             let (number, is_last) = match &output {
                 Output::Send(to, packet) => {
-                    let sent = self.socket.as_ref().map(|socket| socket.send_to(packet, to));
+                    let sent = self.socket.as_ref().map(|(socket, _)| socket.send_to(packet, to));
                     // Another packet that cannot be sent is like one that is lost.
                     if let Some(Err(error)) = sent
                         && matches!(error.kind(), ErrorKind::NetworkUnreachable | ErrorKind::AddrNotAvailable)

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     base::{
         error::{Error, Result},
+        ports::Ports,
         task,
     },
     config::{DhtConfig, TopicConfig},
@@ -44,6 +45,7 @@ pub struct Testnet {
     bootstrap: Vec<String>,
     _nodes: Vec<AsyncDht>,
     _bootstrap_server: BootstrapServer,
+    _ports: Ports,
 }
 
 impl Testnet {
@@ -151,8 +153,12 @@ async fn start(count: usize, port: u16) -> std::io::Result<Testnet> {
     }
     join_all(nodes[entries.len()..].iter().map(AsyncDht::bootstrapped)).await;
 
+    let mut sockets = server_address.to_vec();
+    for info in join_all(nodes.iter().map(AsyncDht::info)).await {
+        sockets.push(info.local_addr().into());
+    }
     let bootstrap = entries.iter().map(SocketAddr::to_string).collect();
-    Ok(Testnet { bootstrap, _nodes: nodes, _bootstrap_server: bootstrap_server })
+    Ok(Testnet { bootstrap, _nodes: nodes, _bootstrap_server: bootstrap_server, _ports: Ports::of(&sockets) })
 }
 
 fn start_node(port: u16, bootstrap: &[SocketAddr], request_timeout: Duration) -> std::io::Result<AsyncDht> {

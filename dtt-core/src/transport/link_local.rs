@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{endpoint::SharedEndpoint, timers};
 use crate::base::{
+    ports::Ports,
     sync::Unpoisoned,
     task,
     time::{Instant, sleep},
@@ -40,6 +41,7 @@ struct Inner {
     /// Where the endpoint is on this machine.
     endpoint: SocketAddr,
     routes: Mutex<HashMap<SocketAddrV6, Route>>,
+    _port: Ports,
 }
 
 /// The loopback socket that stands for one member.
@@ -48,6 +50,7 @@ struct Route {
     inside: Arc<UdpSocket>,
     address: SocketAddr,
     used: Arc<Mutex<Instant>>,
+    _port: Ports,
     _carries: AbortOnDropHandle<()>,
 }
 
@@ -60,8 +63,9 @@ impl LinkLocal {
             SocketAddr::V6(any) => (Ipv6Addr::LOCALHOST, any.port()).into(),
         };
         let outside = Arc::new(bind((Ipv6Addr::UNSPECIFIED, 0).into()).inspect_err(log_failure).ok()?);
-        let port = outside.local_addr().inspect_err(log_failure).ok()?.port();
-        let inner = Arc::new(Inner { outside, endpoint, routes: Mutex::default() });
+        let address = outside.local_addr().inspect_err(log_failure).ok()?;
+        let port = address.port();
+        let inner = Arc::new(Inner { outside, endpoint, routes: Mutex::default(), _port: Ports::of(&[address]) });
         Some(Self { port, inner: inner.clone(), _carries: AbortOnDropHandle::new(task::spawn(inner.carry())) })
     }
 
@@ -137,7 +141,13 @@ impl Route {
                 }
             }
         };
-        Ok(Self { inside, address, used, _carries: AbortOnDropHandle::new(task::spawn(carry)) })
+        Ok(Self {
+            inside,
+            address,
+            used,
+            _port: Ports::of(&[address]),
+            _carries: AbortOnDropHandle::new(task::spawn(carry)),
+        })
     }
 }
 

@@ -21,7 +21,6 @@ mod path_selection;
 #[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
 pub(crate) mod platform;
 mod port_mapping;
-mod ports;
 mod quic;
 mod relay;
 mod relay_choice;
@@ -39,6 +38,7 @@ pub(crate) mod tunnels;
 
 #[cfg(test)]
 pub(crate) use self::limits::STREAM_WINDOW;
+pub use self::limits::transport_config;
 #[cfg(feature = "simulation")]
 pub use self::tunnels::address as tunnel_address;
 pub(crate) use self::{
@@ -58,4 +58,4 @@ pub(crate) use self::{
     sockets::Canary,
     tunnels::Tunnels,
 };
-pub use self::{limits::transport_config, ports::node_ports};
+use crate::base::ports;

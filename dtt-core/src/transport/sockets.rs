@@ -9,7 +9,7 @@ use std::{
 use tokio::io::Interest;
 
 use super::{address_ranking, endpoint::SharedEndpoint, timers};
-use crate::base::time::sleep;
+use crate::base::{ports::Ports, time::sleep};
 
 /// Sockets that take no packets.
 #[derive(Debug)]
@@ -56,17 +56,18 @@ async fn is_closed(socket: SocketAddr) -> bool {
 /// An idle socket that detects when iOS reclaims a suspended app's sockets, on behalf of libraries that hide their
 /// socket errors.
 #[derive(Debug)]
-pub(crate) struct Canary(Option<tokio::net::UdpSocket>);
+pub(crate) struct Canary(Option<(Ports, tokio::net::UdpSocket)>);
 
 impl Canary {
     pub(crate) async fn open() -> Self {
         let socket = tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await;
+        let socket = socket.and_then(|socket| Ok((Ports::of(&[socket.local_addr()?]), socket)));
         Self(socket.inspect_err(|error| tracing::debug!(target: "dtt::node", %error, "no canary socket")).ok())
     }
 
     /// Waits until the system has taken the socket.
     pub(crate) async fn taken(&self) {
-        let Some(socket) = &self.0 else { return std::future::pending().await };
+        let Some((_, socket)) = &self.0 else { return std::future::pending().await };
         while socket.ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
             // Another process may send something. Windows reports a packet that is too long as an error.
             if socket.try_recv_from(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {

@@ -2,6 +2,8 @@
 #include "test.h"
 #include <pthread.h>
 #include <stdatomic.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,21 +16,68 @@ static void ended_well(pid_t child) {
     CHECK(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 }
 
-/* The first call of all, which starts no thread, is enough: what the child would go on with is the parent's. */
-static void after_any_call(void) {
-    uint8_t key[3][DTT_KEY_LEN] = {{0}};
-    OK(dtt_secret_key_generate(key[0], &error));
+/* A daemon checks its options and its ticket, and then detaches. */
+static void after_checks(void) {
+    dtt_config_t *config = NULL;
+    char *ticket = NULL;
+    uint8_t own_key[DTT_KEY_LEN], childs_key[DTT_KEY_LEN];
+    int keys[2];
+    OK(dtt_config_new(&config, &error));
+    OK(dtt_config_use_testnet(config, "127.0.0.1:1", &error));
+    OK(dtt_ticket_create("daemon", &ticket, &error));
+    OK(dtt_ticket_check(ticket, &error));
+    OK(dtt_secret_key_generate(own_key, &error));
+    CHECK(pipe(keys) == 0);
     pid_t child = fork();
+    OK(dtt_secret_key_generate(own_key, &error));
     if (child == 0) {
-        alarm(20);
-        FAILS(DTT_FORKED, "forked", dtt_secret_key_generate(key[1], &error));
+        alarm(240);
+        dtt_node_t *node = NULL;
+        dtt_topic_t *topic = NULL;
+        OK(dtt_node_spawn(config, &node, &error));
+        OK(dtt_node_join_ticket(node, ticket, NULL, &topic, &error));
+        CHECK(write(keys[1], own_key, DTT_KEY_LEN) == DTT_KEY_LEN);
         _exit(0);
     }
     ended_well(child);
-    OK(dtt_secret_key_generate(key[2], &error));
-    CHECK(memcmp(key[0], key[2], DTT_KEY_LEN) != 0);
-    OK(dtt_secret_key_generate(key[1], &error));
-    CHECK(memcmp(key[1], key[0], DTT_KEY_LEN) != 0 && memcmp(key[1], key[2], DTT_KEY_LEN) != 0);
+    CHECK(read(keys[0], childs_key, DTT_KEY_LEN) == DTT_KEY_LEN && memcmp(own_key, childs_key, DTT_KEY_LEN) != 0);
+    dtt_string_free(ticket);
+    dtt_config_free(config);
+}
+
+/* The port of a UDP socket, or 0. */
+static int udp_port(int fd) {
+    int type = 0;
+    struct sockaddr_in6 address;
+    if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &(socklen_t){sizeof type}) != 0 || type != SOCK_DGRAM) return 0;
+    CHECK(getsockname(fd, (struct sockaddr *)&address, &(socklen_t){sizeof address}) == 0);
+    return address.sin6_family == AF_INET || address.sin6_family == AF_INET6 ? ntohs(address.sin6_port) : 0;
+}
+
+/* The sockets of the nodes, of the DHT's clients and server, and of the testnet are gone in a child. The program's own one stays. */
+static void without_ports(pair_t *pair) {
+    enum { DESCRIPTORS = 256 };
+    dtt_node_t *server = spawn_with(pair->testnet, "dht.server_mode=true");
+    dtt_topic_t *topic = join(server, "fork");
+    OK(dtt_topic_wait_joined(topic, JOIN_MS, &error));
+    const int own = socket(AF_INET, SOCK_DGRAM, 0);
+    const struct sockaddr_in loopback = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    CHECK(bind(own, (const struct sockaddr *)&loopback, sizeof loopback) == 0);
+    pid_t child = fork();
+    if (child == 0) {
+        for (int fd = 0; fd < DESCRIPTORS; fd++) {
+            /* A connected socket is one that only looks up a route, for a moment. */
+            struct sockaddr_in6 peer;
+            if (getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0) continue;
+            CHECK((udp_port(fd) != 0) == (fd == own));
+        }
+        _exit(0);
+    }
+    ended_well(child);
+    close(own);
+    CLOSED(dtt_node_close(server, &error));
+    dtt_topic_free(topic);
+    dtt_node_free(server);
 }
 
 /* Every call of a child that was forked from a process with open handles. */
@@ -93,10 +142,11 @@ static void amid_calls(pair_t *pair) {
 }
 
 int main(void) {
-    after_any_call();
+    after_checks();
     pair_t pair = new_pair("fork");
     with_handles(&pair);
     amid_calls(&pair);
+    without_ports(&pair);
     free_pair(&pair);
     return 0;
 }
