@@ -17,6 +17,7 @@
 Programs without asyncio use :mod:`dtt.blocking`. :class:`Testnet` gives both a network on this machine.
 """
 
+import atexit as _atexit
 import sys as _sys
 from typing import TYPE_CHECKING, Any
 
@@ -230,6 +231,13 @@ if not TYPE_CHECKING:  # A type checker would take any name for a good one.
             raise AttributeError(f"module 'dtt' has no attribute {name!r}")
         globals()[name] = value
         return value
+
+
+@_atexit.register
+def _close_at_exit() -> None:
+    """Handlers run in reverse order, so those that the program registers after importing dtt still have their nodes."""
+    if (wait := _sys.modules.get("dtt._wait")) is not None:
+        wait.end()
 
 
 def __dir__() -> list[str]:

@@ -157,6 +157,14 @@ class Reader(Generic[T]):
     ) -> None:
         self.close()
 
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
     def __repr__(self) -> str:
         return f"<dtt.{type(self).__name__} {'ended' if self._ended else 'open'}>"
 
@@ -213,7 +221,7 @@ class Events(Reader[Event]):
 
     Waiting can be cancelled at any time without losing an event, since an event is taken only when it is returned.
     Several tasks and threads may read from one queue. Each event goes to one of them. The queue keeps its topic open
-    until the program closes it, by :meth:`close` or a ``with`` block, or forgets it.
+    until the program closes it, by :meth:`close`, ``with`` or ``async with``, or forgets it.
     """
 
     __slots__ = ()
@@ -239,7 +247,7 @@ class Subscription:
     """Calls a callback for every event until :meth:`close`, the end of a ``with`` block, or the end of the topic.
 
     The calls go on even if the program forgets this object. It does not keep the node open: the node closes when the
-    program has forgotten it and everything else made from it.
+    program has forgotten it and everything else made from it. A RuntimeWarning then says so.
     """
 
     __slots__ = ("__weakref__", "_callback", "_calling", "_context", "_events", "_loop", "_number", "_thread")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 import warnings
+import weakref
 from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
@@ -15,6 +16,7 @@ from dtt._checks import Bytes, Duration, seconds
 from dtt._config import node_config
 from dtt._dtt import NodeId, SecretKey, Ticket, TopicId
 from dtt._errors import ClosedError, DttError
+from dtt._events import Subscription
 from dtt._options import NodeConfig, NodeOptions
 from dtt._stats import NodeStats
 from dtt._topic import Arguments, Joining, JoinOptions, Topic
@@ -26,11 +28,23 @@ if TYPE_CHECKING:
 class BaseNode:
     """The part that needs no loop and never waits. See :class:`dtt.Node` and :class:`dtt.blocking.Node`."""
 
-    __slots__ = ("__weakref__", "_call", "_config", "_ending", "_key", "_key_lasts", "_lock", "_native", "_was_closed")
+    __slots__ = (
+        "__weakref__",
+        "_call",
+        "_config",
+        "_ending",
+        "_key",
+        "_key_lasts",
+        "_lock",
+        "_native",
+        "_subscriptions",
+        "_was_closed",
+    )
 
     def __init__(self, config: NodeConfig | None = None, /, **options: Unpack[NodeOptions]) -> None:
         self._native: _dtt.Node | None = None
         self._was_closed = False
+        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
         # Reentrant, since a signal handler may close the node while it starts.
         self._lock = threading.RLock()
         self._call: _dtt.Call[_dtt.Node] | None = None
@@ -86,6 +100,7 @@ class BaseNode:
             if self._native is None and self._call is None:
                 _logging.refresh()
                 self._call = _dtt.start_node(self._config, self._key_lasts)
+                _wait.end_with_worker()
             return self._call
 
     def _began(self, call: _dtt.Call[_dtt.Node]) -> None:
@@ -134,10 +149,18 @@ class BaseNode:
         native = getattr(self, "_native", None)
         if native is None or self._was_closed or _wait.is_forked():
             return
+        has_subscription = not native.is_closed() and any(not one.closed for one in self._subscriptions)
         # A callback may keep one of the node's topics, which would keep the node forever. This comes first, since a
         # warning may raise.
         with contextlib.suppress(DttError):
             native.abandon()
+        if has_subscription:
+            # Python hides a ResourceWarning by default, and this program still waits for its callback.
+            warnings.warn(
+                f"node {self._key.id.short()} was garbage collected, which ends its subscriptions; keep the node or its topic",
+                RuntimeWarning,
+                stacklevel=2,
+            )
         warnings.warn(
             f"unclosed node {self._key.id.short()}: the program has forgotten it, so it is closed; use `with`, or close()",
             ResourceWarning,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import functools
 import logging
+import signal
+import sys
 import threading
 import weakref
 from collections.abc import Callable
@@ -45,10 +47,26 @@ def handle(rotation: SecretRotation) -> _dtt.Rotation:
             remember = True
         if known is None:
             known = _dtt.Rotation()
-            _callables[known.number] = rotation
+            _callables[known.number] = _with_signal_mask(rotation)
             if remember:
                 _handles[rotation] = known
         return known
+
+
+def _with_signal_mask(rotation: SecretRotation) -> SecretRotation:
+    """Has a rotation run with the present mask of this thread. Its own thread blocks signals between the calls."""
+    if sys.platform == "win32":
+        return rotation
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, [])
+
+    def call(topic: bytes, minute: int, secret_hash: bytes) -> bytes:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+        try:
+            return rotation(topic, minute, secret_hash)
+        finally:
+            _dtt.block_signals()
+
+    return call
 
 
 def _checked(seed: object) -> bytes:

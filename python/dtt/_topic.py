@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import os
+import typing
 import warnings
+import weakref
 from collections.abc import Callable, Generator, Iterable
 from datetime import timedelta
 from types import EllipsisType, TracebackType
@@ -39,12 +41,18 @@ class MessageId(NamedTuple):
     """Its number within the session."""
 
 
+class _Node(typing.Protocol):
+    """What a topic needs of its node."""
+
+    _subscriptions: weakref.WeakSet[Subscription]
+
+
 class BaseTopic:
     """The part that needs no loop and never waits. See :class:`dtt.Topic` and :class:`dtt.blocking.Topic`."""
 
     __slots__ = ("__weakref__", "_id", "_limit", "_native", "_node", "_own", "_rotation")
 
-    def __init__(self, native: _dtt.Topic, node: object, rotation: _dtt.Rotation | None) -> None:
+    def __init__(self, native: _dtt.Topic, node: _Node, rotation: _dtt.Rotation | None) -> None:
         self._native = native
         self._id = native.id()
         self._limit = native.max_message_size()
@@ -170,7 +178,9 @@ class BaseTopic:
         both cases. Only SystemExit and KeyboardInterrupt close the subscription: they leave the loop, or appear in
         the log if a thread makes the calls. ``callback`` may call anything of dtt, also ``close``.
         """
-        return Subscription(self._subscribed(), callback, self._rotation)
+        subscription = Subscription(self._subscribed(), callback, self._rotation)
+        self._node._subscriptions.add(subscription)
+        return subscription
 
     def on_request(self, handler: RequestHandler, *, cancel_abandoned: bool = False) -> None:
         """Has ``handler`` answer the requests of other members from now on, in place of any earlier one: see

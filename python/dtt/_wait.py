@@ -7,7 +7,6 @@ loop are over at the same time, it wakes the loop once.
 
 from __future__ import annotations
 
-import atexit
 import contextlib
 import functools
 import itertools
@@ -291,10 +290,10 @@ def block(call: _dtt.Call[T]) -> T:
         raise
 
 
-def _end() -> None:
+def end() -> None:
     """Closes all nodes and ends the threads of this package before the interpreter ends."""
     global _ended
-    if _ended:
+    if _ended or is_forked():
         return
     _ended = True
     _dtt.stop_wakes()
@@ -305,14 +304,26 @@ def _end() -> None:
     _services.join(THREADS_LIMIT)
 
 
-def _forked() -> None:
-    """For a forked child. It does not have the threads, so no wait will end there."""
-    _services.forked()
-    if is_forked():
-        # There is nothing to close. A call that needs the engine raises ForkedError.
-        atexit.unregister(_end)
+_has_finalizer = threading.Event()
 
 
-atexit.register(_end)
+def end_with_worker() -> None:
+    """A forked worker of ``multiprocessing`` ends by ``os._exit``, and runs none of the exit handlers that it has inherited."""
+    multiprocessing = sys.modules.get("multiprocessing")
+    if _has_finalizer.is_set() or multiprocessing is None or multiprocessing.parent_process() is None:
+        return
+    if multiprocessing.get_start_method(allow_none=True) != "spawn":
+        from multiprocessing.util import Finalize
+
+        Finalize(None, _end_worker, exitpriority=-sys.maxsize)
+        _has_finalizer.set()
+
+
+def _end_worker() -> None:
+    # The worker's other threads may still use their nodes. Before Python 3.13, it joins them by this call only afterward.
+    threading._shutdown()  # type: ignore[attr-defined]
+    end()
+
+
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_forked)
+    os.register_at_fork(after_in_child=_services.forked)

@@ -12,23 +12,34 @@ use crate::error::Fault;
 
 /// Bytes of anything that has a buffer: `bytes`, `bytearray`, `memoryview`, arrays.
 pub(crate) fn buffer(object: &Bound<'_, PyAny>, argument: &str) -> PyResult<Vec<u8>> {
+    read_buffer(object, argument, "a bytes-like object")
+}
+
+fn read_buffer(object: &Bound<'_, PyAny>, argument: &str, wanted: &str) -> PyResult<Vec<u8>> {
     if let Ok(bytes) = object.cast::<PyBytes>() {
         return Ok(bytes.as_bytes().to_vec());
     }
     if let Ok(bytes) = object.cast::<PyByteArray>() {
         return Ok(bytes.to_vec());
     }
-    match PyMemoryView::from(object) {
-        Ok(view) => Ok(view.call_method0("tobytes")?.cast_into::<PyBytes>()?.as_bytes().to_vec()),
-        Err(_) => Err(wrong_type(argument, "a bytes-like object", object)),
+    let view = PyMemoryView::from(object).map_err(|_| wrong_type(argument, wanted, object))?;
+    if has_objects(&view.getattr("format")?.extract::<String>()?) {
+        let problem = "the buffer holds Python objects, so its bytes are only their addresses; serialize the objects";
+        return Err(PyTypeError::new_err(format!("{argument}: {problem}")));
     }
+    Ok(view.call_method0("tobytes")?.cast_into::<PyBytes>()?.as_bytes().to_vec())
+}
+
+/// Whether a format of PEP 3118 has the code `O`. The names of a structure's fields stand between colons.
+fn has_objects(format: &str) -> bool {
+    format.split(':').step_by(2).any(|codes| codes.contains('O'))
 }
 
 /// Bytes, or a text's bytes in UTF-8.
 pub(crate) fn buffer_or_text(object: &Bound<'_, PyAny>, argument: &str) -> PyResult<Vec<u8>> {
     match object.cast::<PyString>() {
         Ok(text) => Ok(utf8(text, argument)?.into_owned().into_bytes()),
-        Err(_) => buffer(object, argument).map_err(|_| wrong_type(argument, "str or a bytes-like object", object)),
+        Err(_) => read_buffer(object, argument, "str or a bytes-like object"),
     }
 }
 

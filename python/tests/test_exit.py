@@ -6,6 +6,7 @@ import asyncio
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, run_program
@@ -236,3 +237,63 @@ def test_the_end_waits_for_an_open_request_as_long_as_close_timeout_allows(testn
             asyncio.run(main(program))
         finally:
             program.kill()
+
+
+GOODBYE = """
+import atexit, sys
+import dtt
+
+atexit.register(lambda: topic.set("state", "offline", stores=0, timeout=120))
+node = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[2:]))
+topic = node.join(dtt.Ticket(sys.argv[1]))
+"""
+
+
+def test_an_exit_handler_still_has_its_node(testnet: dtt.Testnet) -> None:
+    with dtt.blocking.Node(testnet.node_config()) as node, node.join(dtt.Ticket.create()) as topic:
+        values = topic.watch(timeout=PATIENCE)
+        done = run_program(GOODBYE, str(topic.ticket(addresses=True)), *testnet.bootstrap)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert next(values).content == b"offline"
+
+
+WORKER = """
+import multiprocessing, sys, threading
+import dtt
+
+def publish():
+    threading.main_thread().join()
+    for _ in range(100):
+        topic.broadcast(bytes(1000))
+
+def work():
+    global topic
+    node = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[4:]), close_timeout=120)
+    topic = node.join(dtt.Ticket(sys.argv[2]), log=sys.argv[3], timeout=120)
+    threading.Thread(target=publish).start()
+
+if __name__ == "__main__":
+    multiprocessing.get_context(sys.argv[1]).Process(target=work).start()
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="it forks")
+@pytest.mark.parametrize("method", ["fork", "forkserver"])
+def test_a_forked_worker_closes_its_node_after_its_threads(testnet: dtt.Testnet, tmp_path: Path, method: str) -> None:
+    program, log = tmp_path / "worker.py", tmp_path / "log"
+    program.write_text(WORKER)
+    with dtt.blocking.Node(testnet.node_config()) as node, node.join(dtt.Ticket.create()) as topic:
+        messages = (event for event in topic.events(timeout=PATIENCE) if isinstance(event, dtt.Received))
+        command = [
+            sys.executable,
+            str(program),
+            method,
+            str(topic.ticket(addresses=True)),
+            str(log),
+            *testnet.bootstrap,
+        ]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert set(tmp_path.iterdir()) == {program, log}
+        for _ in range(100):
+            next(messages)

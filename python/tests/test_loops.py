@@ -201,7 +201,7 @@ class Roomy:
 def test_sending_leaves_the_loop_to_others() -> None:
     """While a sender never has to wait, other tasks have their turns."""
     native: Any = Roomy()
-    topic = dtt.Topic(native, None, None)
+    topic = dtt.Topic(native, dtt.Node(), None)
     messages = [b"%d" % n for n in range(640)]
 
     async def send() -> None:

@@ -136,6 +136,8 @@ def test_a_node_that_is_forgotten_is_closed_and_named(testnet: dtt.Testnet, how:
             gc.collect()
             told = [str(one.message) for one in caught if one.category is ResourceWarning]
             assert [any(f"unclosed node {name}: " in text for text in told) for name in names] == 20 * [True], told
+            visible = [str(one.message) for one in caught if one.category is RuntimeWarning]
+            assert sum("ends its subscriptions" in text for text in visible) == 20, visible
             deadline = time.monotonic() + 30
             while any((after := _now())[key] > before[key] for key in before) and time.monotonic() < deadline:
                 yield 0.2

@@ -85,3 +85,25 @@ print("closed in order")
 def test_sigwait_works_although_it_is_set_up_after_the_node(testnet: dtt.Testnet, tmp_path: Path) -> None:
     done = run_program(DAEMON, str(tmp_path / "daemon.log"), *testnet.bootstrap)
     assert (done.returncode, done.stdout) == (0, "closed in order\n"), done.stderr
+
+
+ROTATION = """
+import queue, signal, sys, threading
+import dtt
+
+masks = queue.Queue()
+
+def rotation(topic, minute, secret):
+    if threading.current_thread() is not threading.main_thread():
+        masks.put(signal.pthread_sigmask(signal.SIG_BLOCK, []))
+    return secret
+
+signal.pthread_sigmask(signal.SIG_SETMASK, [signal.SIGHUP])
+with dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[1:])) as node, node.join(dtt.Ticket.create(), rotation=rotation):
+    assert masks.get() == {signal.SIGHUP}
+"""
+
+
+def test_a_rotation_has_the_mask_of_the_thread_that_gave_it(testnet: dtt.Testnet) -> None:
+    done = run_program(ROTATION, *testnet.bootstrap)
+    assert done.returncode == 0, done.stderr

@@ -71,3 +71,17 @@ def test_a_join_takes_options_of_the_topic_as_text(testnet: dtt.Testnet) -> None
         with pytest.raises(dtt.InvalidArgumentError, match="version 1"):
             topic.post("no id")
         assert (topic.protocol, topic.stats().sent) == ("v1", 0)
+
+
+def test_async_with_closes_a_watch(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    async def main() -> None:
+        async with (
+            dtt.Node(testnet.node_config()) as node,
+            node.join(dtt.Ticket.create(), log=tmp_path / "log") as topic,
+        ):
+            async with topic.watch() as values:
+                await topic.set("key", "first")
+                assert (await anext(values)).content == b"first"
+            assert [value async for value in values] == []
+
+    asyncio.run(main())
