@@ -26,6 +26,9 @@
 #include <type_traits>
 #include <utility>
 #include <vector>
+#if __cplusplus >= 202002L || (defined(_MSVC_LANG) && _MSVC_LANG >= 202002L)
+#include <span>
+#endif
 
 namespace dtt {
 
@@ -41,6 +44,11 @@ public:
     bytes_view(const std::vector<std::uint8_t> &bytes) noexcept : data_(bytes.data()), size_(bytes.size()) {}
     template <std::size_t N>
     constexpr bytes_view(const std::array<std::uint8_t, N> &bytes) noexcept : data_(bytes.data()), size_(N) {}
+#ifdef __cpp_lib_span
+    // A span of std::byte, char or std::uint8_t.
+    template <class T, std::size_t N, std::enable_if_t<sizeof(T) == 1, int> = 0>
+    bytes_view(std::span<T, N> bytes) noexcept : data_(reinterpret_cast<const std::uint8_t *>(bytes.data())), size_(bytes.size()) {}
+#endif
 
     constexpr const std::uint8_t *data() const noexcept { return data_; }
     constexpr std::size_t size() const noexcept { return size_; }
@@ -63,6 +71,25 @@ using secret_key = std::array<std::uint8_t, DTT_KEY_LEN>;
 using milliseconds = std::chrono::milliseconds;
 // A time-out that never comes.
 inline constexpr milliseconds forever = milliseconds::max();
+
+// A duration as an argument. It takes whatever converts to milliseconds. One that is too long for them, such as seconds::max(), becomes
+// `forever`, where the standard conversion would overflow.
+class duration : public milliseconds {
+public:
+    constexpr duration() noexcept : milliseconds(0) {}
+    template <class T, std::enable_if_t<std::is_convertible_v<const T &, milliseconds>, int> = 0>
+    constexpr duration(const T &time) : milliseconds(saturated(time)) {}
+
+private:
+    static constexpr milliseconds saturated(milliseconds time) { return time; }
+    template <class Rep, class Period>
+    static constexpr milliseconds saturated(std::chrono::duration<Rep, Period> time) {
+        const std::chrono::duration<double, std::milli> wide = time;
+        if (wide >= forever / 2) return forever;
+        if (wide <= milliseconds::min() / 2) return milliseconds::min();
+        return time;
+    }
+};
 
 // A call that failed.
 class error : public std::runtime_error {
@@ -571,7 +598,7 @@ public:
     config &max_message_size(std::size_t value) { return set("max_message_size", std::to_string(value)); }
     // The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
     // Closing a log takes as long as the disk needs. Default: 2s.
-    config &close_timeout(milliseconds value) { return set("close_timeout", detail::time(value)); }
+    config &close_timeout(duration value) { return set("close_timeout", detail::time(value)); }
     // Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
     // each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
     // which topics. Default: false.
@@ -611,16 +638,16 @@ public:
     // How many times a failed DHT store is retried. Default: 3.
     config &dht_retries(std::uint32_t value) { return set("dht.retries", std::to_string(value)); }
     // The minimum delay before a store is retried. Default: 5s.
-    config &dht_base_retry_interval(milliseconds value) { return set("dht.base_retry_interval", detail::time(value)); }
+    config &dht_base_retry_interval(duration value) { return set("dht.base_retry_interval", detail::time(value)); }
     // The maximum jitter added to the delay before a store is retried. Default: 10s.
-    config &dht_max_retry_jitter(milliseconds value) { return set("dht.max_retry_jitter", detail::time(value)); }
+    config &dht_max_retry_jitter(duration value) { return set("dht.max_retry_jitter", detail::time(value)); }
     // The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
-    config &dht_put_timeout(milliseconds value) { return set("dht.put_timeout", detail::time(value)); }
+    config &dht_put_timeout(duration value) { return set("dht.put_timeout", detail::time(value)); }
     // The timeout of a DHT lookup. Records that arrive before it are used. Default: 10s. Limits: 1ms to 365d.
-    config &dht_get_timeout(milliseconds value) { return set("dht.get_timeout", detail::time(value)); }
+    config &dht_get_timeout(duration value) { return set("dht.get_timeout", detail::time(value)); }
     // The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
     // delay. Default: 1s. Limits: 1ms to 365d.
-    config &dht_request_timeout(milliseconds value) { return set("dht.request_timeout", detail::time(value)); }
+    config &dht_request_timeout(duration value) { return set("dht.request_timeout", detail::time(value)); }
     // The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
     // other if not.
     config &dht_port(std::uint16_t value) { return set("dht.port", std::to_string(value)); }
@@ -635,20 +662,20 @@ public:
     // Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
     // that start together meet soon. Each later one is four times longer, up to `max_retry_interval`. Default:
     // 1500ms. Limits: 1ms to 365d.
-    config &bootstrap_no_peers_retry_interval(milliseconds value) { return set("bootstrap.no_peers_retry_interval", detail::time(value)); }
+    config &bootstrap_no_peers_retry_interval(duration value) { return set("bootstrap.no_peers_retry_interval", detail::time(value)); }
     // The delay between dials of successive peers. It is halved after `max_join_peer_count` peers. Default: 100ms.
-    config &bootstrap_per_peer_join_settle_time(milliseconds value) { return set("bootstrap.per_peer_join_settle_time", detail::time(value)); }
+    config &bootstrap_per_peer_join_settle_time(duration value) { return set("bootstrap.per_peer_join_settle_time", detail::time(value)); }
     // How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
-    config &bootstrap_join_confirmation_wait_time(milliseconds value) { return set("bootstrap.join_confirmation_wait_time", detail::time(value)); }
+    config &bootstrap_join_confirmation_wait_time(duration value) { return set("bootstrap.join_confirmation_wait_time", detail::time(value)); }
     // The maximum delay after a lookup that found records but no reachable peer. It doubles up to
     // `max_retry_interval`. Default: 2s. Limits: 1ms to 365d.
-    config &bootstrap_discovery_poll_interval(milliseconds value) { return set("bootstrap.discovery_poll_interval", detail::time(value)); }
+    config &bootstrap_discovery_poll_interval(duration value) { return set("bootstrap.discovery_poll_interval", detail::time(value)); }
     // The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
     // Default: 1min. Limits: 1ms to 365d.
-    config &bootstrap_max_retry_interval(milliseconds value) { return set("bootstrap.max_retry_interval", detail::time(value)); }
+    config &bootstrap_max_retry_interval(duration value) { return set("bootstrap.max_retry_interval", detail::time(value)); }
     // How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
     // record within its minute, even one without an address. Default: 1s.
-    config &bootstrap_address_wait(milliseconds value) { return set("bootstrap.address_wait", detail::time(value)); }
+    config &bootstrap_address_wait(duration value) { return set("bootstrap.address_wait", detail::time(value)); }
     // Whether a node publishes a record as soon as it joins. Default: true.
     config &bootstrap_publish_record_on_startup(bool value) { return set("bootstrap.publish_record_on_startup", value ? "true" : "false"); }
     // Whether the first lookup starts one minute further back. Default: false.
@@ -657,21 +684,21 @@ public:
     config &publisher_enabled(bool value) { return set("publisher.enabled", value ? "true" : "false"); }
     // The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
     // Default: 10s.
-    config &publisher_initial_delay(milliseconds value) { return set("publisher.initial_delay", detail::time(value)); }
+    config &publisher_initial_delay(duration value) { return set("publisher.initial_delay", detail::time(value)); }
     // The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
     // this node publishes at this interval regardless of others. Default: 10s. Limits: 1ms to 365d.
-    config &publisher_base_interval(milliseconds value) { return set("publisher.base_interval", detail::time(value)); }
+    config &publisher_base_interval(duration value) { return set("publisher.base_interval", detail::time(value)); }
     // The maximum jitter added to a `base_interval` above 60 s. Default: 50s.
-    config &publisher_max_jitter(milliseconds value) { return set("publisher.max_jitter", detail::time(value)); }
+    config &publisher_max_jitter(duration value) { return set("publisher.max_jitter", detail::time(value)); }
     // Whether a topic with few neighbors looks for more. Default: true.
     config &bubble_merge_enabled(bool value) { return set("bubble_merge.enabled", value ? "true" : "false"); }
     // The delay from joining to the first check. Default: 30s.
-    config &bubble_merge_initial_interval(milliseconds value) { return set("bubble_merge.initial_interval", detail::time(value)); }
+    config &bubble_merge_initial_interval(duration value) { return set("bubble_merge.initial_interval", detail::time(value)); }
     // The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Default: 1min. Limits:
     // 1ms to 365d.
-    config &bubble_merge_base_interval(milliseconds value) { return set("bubble_merge.base_interval", detail::time(value)); }
+    config &bubble_merge_base_interval(duration value) { return set("bubble_merge.base_interval", detail::time(value)); }
     // The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
-    config &bubble_merge_max_jitter(milliseconds value) { return set("bubble_merge.max_jitter", detail::time(value)); }
+    config &bubble_merge_max_jitter(duration value) { return set("bubble_merge.max_jitter", detail::time(value)); }
     // A topic with this many neighbors does not look for more. Default: 4.
     config &bubble_merge_min_neighbors(std::uint32_t value) { return set("bubble_merge.min_neighbors", std::to_string(value)); }
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
@@ -679,12 +706,12 @@ public:
     // Whether a topic detects partitions by comparing its messages with the hashes in DHT records. Default: true.
     config &message_overlap_merge_enabled(bool value) { return set("message_overlap_merge.enabled", value ? "true" : "false"); }
     // The delay from joining to the first comparison. Default: 30s.
-    config &message_overlap_merge_initial_interval(milliseconds value) { return set("message_overlap_merge.initial_interval", detail::time(value)); }
+    config &message_overlap_merge_initial_interval(duration value) { return set("message_overlap_merge.initial_interval", detail::time(value)); }
     // The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits:
     // 1ms to 365d.
-    config &message_overlap_merge_base_interval(milliseconds value) { return set("message_overlap_merge.base_interval", detail::time(value)); }
+    config &message_overlap_merge_base_interval(duration value) { return set("message_overlap_merge.base_interval", detail::time(value)); }
     // The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
-    config &message_overlap_merge_max_jitter(milliseconds value) { return set("message_overlap_merge.max_jitter", detail::time(value)); }
+    config &message_overlap_merge_max_jitter(duration value) { return set("message_overlap_merge.max_jitter", detail::time(value)); }
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
     config &message_overlap_merge_max_join_peers(std::uint32_t value) { return set("message_overlap_merge.max_join_peers", std::to_string(value)); }
     // The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
@@ -695,23 +722,23 @@ public:
     config &delivery_in_order(bool value) { return set("delivery.in_order", value ? "true" : "false"); }
     // How long the node tries to recover a missing message before it reports it as missed. With `in_order`, that
     // author's later messages wait meanwhile. Default: 5s.
-    config &delivery_gap_wait(milliseconds value) { return set("delivery.gap_wait", detail::time(value)); }
+    config &delivery_gap_wait(duration value) { return set("delivery.gap_wait", detail::time(value)); }
     // The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
     // disables it. Default: 1MiB. Limits: 0 to 256MiB.
     config &delivery_log_size(std::size_t value) { return set("delivery.log_size", std::to_string(value)); }
     // How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
     // returning members detect gaps. Default: 10min.
-    config &delivery_log_age(milliseconds value) { return set("delivery.log_age", detail::time(value)); }
+    config &delivery_log_age(duration value) { return set("delivery.log_age", detail::time(value)); }
     // The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
     // from other members. 0 disables such payloads. Default: 1MiB. Limits: 0 to 64MiB.
     config &delivery_max_payload(std::size_t value) { return set("delivery.max_payload", std::to_string(value)); }
     // How many messages from before its join a node receives, if other members still have them. Default: 0.
     config &delivery_history(std::uint32_t value) { return set("delivery.history", std::to_string(value)); }
     // A joining node also receives messages up to this age. Default: 0s.
-    config &delivery_history_age(milliseconds value) { return set("delivery.history_age", detail::time(value)); }
+    config &delivery_history_age(duration value) { return set("delivery.history_age", detail::time(value)); }
     // Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
     // start together do not miss each other's first messages. Default: 3s.
-    config &delivery_recent(milliseconds value) { return set("delivery.recent", detail::time(value)); }
+    config &delivery_recent(duration value) { return set("delivery.recent", detail::time(value)); }
     // Whether this member is a leaf, such as a sensor or a short-lived job. Without a log or a history, a leaf gets
     // no messages of others until it subscribes. A leaf confirms no messages, and is no keeper even if it has a log.
     // Default: false.
@@ -727,19 +754,19 @@ public:
     config &log_path(const std::string &value) { return set("log.path", value); }
     // The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     // member. Default: 90d. Limits: 1s to 36500d.
-    config &log_keep(milliseconds value) { return set("log.keep", detail::time(value)); }
+    config &log_keep(duration value) { return set("log.keep", detail::time(value)); }
     // The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     // authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
     // How long a join waits for another process that has the log open, such as the worker that this one replaces.
     // Default: 0s.
-    config &log_lock_wait(milliseconds value) { return set("log.lock_wait", detail::time(value)); }
+    config &log_lock_wait(duration value) { return set("log.lock_wait", detail::time(value)); }
     // The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
-    config &timeouts_join_peer_timeout(milliseconds value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
+    config &timeouts_join_peer_timeout(duration value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
     // The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
-    config &timeouts_broadcast_timeout(milliseconds value) { return set("timeouts.broadcast_timeout", detail::time(value)); }
+    config &timeouts_broadcast_timeout(duration value) { return set("timeouts.broadcast_timeout", detail::time(value)); }
     // The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
-    config &timeouts_broadcast_neighbors_timeout(milliseconds value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
+    config &timeouts_broadcast_neighbors_timeout(duration value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
     // The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
     // also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
     // are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
@@ -807,7 +834,7 @@ struct request_any_options {
     // Only members with this nick are asked.
     std::optional<std::string> nick{};
     // Limits the search for a member separately.
-    std::optional<milliseconds> wait{};
+    std::optional<duration> wait{};
 };
 
 // A handler throws this to answer DTT_MEMBER_BUSY, which promises that it has not acted. One that has taken its request by value calls
@@ -854,11 +881,11 @@ public:
     // Waits for the next request. Returns none at the end of the queue: `while (auto request = requests.next())`.
     std::optional<request> next() { return take(forever, DTT_CLOSED); }
     // The next request, or none if the time is over. Throws CLOSED at the end of the queue.
-    std::optional<request> recv(milliseconds limit) { return take(limit, DTT_TIMEOUT); }
+    std::optional<request> recv(duration limit) { return take(limit, DTT_TIMEOUT); }
     dtt_requests_t *get() const noexcept { return handle_.get(); }
 
 private:
-    std::optional<request> take(milliseconds limit, dtt_status_t none) {
+    std::optional<request> take(duration limit, dtt_status_t none) {
         detail::report err;
         dtt_request_t *out = nullptr;
         const dtt_status_t status = dtt_requests_next(handle_.get(), detail::ms(limit), &out, err);
@@ -906,7 +933,7 @@ void set_handler(S setter, T *target, F function) {
 class join_options {
 public:
     join_options() : handle_(detail::make<dtt_join_options_t>(dtt_join_options_new)) {}
-    join_options &timeout(milliseconds limit) {
+    join_options &timeout(duration limit) {
         detail::call(dtt_join_options_set_timeout_ms, handle_.get(), detail::ms(limit));
         return *this;
     }
@@ -974,7 +1001,7 @@ public:
     explicit events(dtt_events_t *owned) noexcept : handle_(owned) {}
 
     // The next event, or none if the time is over. Throws CLOSED at the end of the queue.
-    std::optional<event> recv(milliseconds limit = forever) {
+    std::optional<event> recv(duration limit = forever) {
         detail::report err;
         dtt_event_t *out = nullptr;
         dtt_status_t status = dtt_events_recv(handle_.get(), detail::ms(limit), &out, err);
@@ -1073,12 +1100,12 @@ public:
     // Waits for the next value. Returns none at the end of the watch: `while (auto value = watch.next())`.
     std::optional<value> next() { return take(forever, DTT_CLOSED); }
     // The next value, or none if the time is over. Throws CLOSED at the end of the watch.
-    std::optional<value> recv(milliseconds limit) { return take(limit, DTT_TIMEOUT); }
+    std::optional<value> recv(duration limit) { return take(limit, DTT_TIMEOUT); }
     void close() { detail::call(dtt_watch_close, handle_.get()); }
     dtt_watch_t *get() const noexcept { return handle_.get(); }
 
 private:
-    std::optional<value> take(milliseconds limit, dtt_status_t none) {
+    std::optional<value> take(duration limit, dtt_status_t none) {
         detail::report err;
         dtt_value_t *out = nullptr;
         const dtt_status_t status = dtt_watch_next(handle_.get(), detail::ms(limit), &out, err);
@@ -1149,14 +1176,14 @@ public:
         detail::call(dtt_topic_join_peers, handle_.get(), first, peers.size());
     }
     // Waits for a neighbor. Returns whether one came within the time.
-    bool wait_joined(milliseconds limit = forever) const {
+    bool wait_joined(duration limit = forever) const {
         detail::report err;
         dtt_status_t status = dtt_topic_wait_joined(handle_.get(), detail::ms(limit), err);
         if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);
         return status == DTT_OK;
     }
     // Waits for a neighbor. After the limit, it throws TIMEOUT, which says how far joining came.
-    void joined(milliseconds limit = forever) const { detail::call(dtt_topic_wait_joined, handle_.get(), detail::ms(limit)); }
+    void joined(duration limit = forever) const { detail::call(dtt_topic_wait_joined, handle_.get(), detail::ms(limit)); }
     std::vector<dtt::id> neighbors() const {
         std::vector<dtt::id> found(16);
         for (;;) {
@@ -1169,7 +1196,7 @@ public:
     }
     // Asks one member, neighbor or not, and waits for the answer of its program. A call that fails throws, and the status says why:
     // see dtt_topic_request.
-    std::vector<std::uint8_t> request(const dtt::id &member, bytes_view data, milliseconds limit = std::chrono::seconds(30)) const {
+    std::vector<std::uint8_t> request(const dtt::id &member, bytes_view data, duration limit = std::chrono::seconds(30)) const {
         const detail::handle<dtt_answer_t, dtt_answer_free> answer(detail::make<dtt_answer_t>(
             dtt_topic_request, handle_.get(), member.data(), member.size(), data.data(), data.size(), detail::ms(limit)));
         std::size_t size = 0;
@@ -1177,7 +1204,7 @@ public:
         return {bytes, bytes + size};
     }
     // Asks any other member that has a handler and is not busy: see dtt_topic_request_any.
-    member_response request_any(bytes_view data, milliseconds limit = std::chrono::seconds(30), const request_any_options &options = {}) const {
+    member_response request_any(bytes_view data, duration limit = std::chrono::seconds(30), const request_any_options &options = {}) const {
         const char *nick = options.nick ? detail::c_text("nick", *options.nick) : nullptr;
         const std::uint64_t wait = options.wait ? detail::ms(*options.wait) : DTT_WAIT_WITHIN_TIMEOUT;
         const detail::handle<dtt_answer_t, dtt_answer_free> answer(
@@ -1205,17 +1232,17 @@ public:
     // Who comes, changes and goes, beginning with those who are there: see dtt_topic_member_changes.
     events member_changes() const { return events(detail::make<dtt_events_t>(dtt_topic_member_changes, handle_.get())); }
     // Waits until so many other members have stored a message of this node, or throws TIMEOUT: see dtt_topic_confirm.
-    void confirm(const message_id &message, std::size_t stores = 1, milliseconds limit = std::chrono::seconds(30)) const {
+    void confirm(const message_id &message, std::size_t stores = 1, duration limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_confirm, handle_.get(), message.author.data(), message.author.size(), message.session, message.number,
                      stores, detail::ms(limit));
     }
     // Gives a key a new value on every member. With stores, it also waits for so many keepers: see dtt_topic_set.
     void set(const std::string &key, bytes_view data, std::optional<std::size_t> stores = std::nullopt,
-             milliseconds limit = std::chrono::seconds(30)) const {
+             duration limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_set, handle_.get(), detail::c_text("key", key), data.data(), data.size(), detail::stores(stores), detail::ms(limit));
     }
     // Deletes a key's value on every member: see dtt_topic_delete.
-    void erase(const std::string &key, std::optional<std::size_t> stores = std::nullopt, milliseconds limit = std::chrono::seconds(30)) const {
+    void erase(const std::string &key, std::optional<std::size_t> stores = std::nullopt, duration limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_delete, handle_.get(), detail::c_text("key", key), detail::stores(stores), detail::ms(limit));
     }
     // The value that this node has for a key now. It asks no other member.
@@ -1225,7 +1252,7 @@ public:
         return value(found.get());
     }
     // Catches up, and returns the values whose keys match a filter: see dtt_topic_values.
-    std::map<std::string, value> values(const std::string &filter = "#", milliseconds limit = std::chrono::seconds(30)) const {
+    std::map<std::string, value> values(const std::string &filter = "#", duration limit = std::chrono::seconds(30)) const {
         return table(detail::make<dtt_values_t>(dtt_topic_values, handle_.get(), detail::c_text("filter", filter), detail::ms(limit)));
     }
     // The same with what this node has now, which works offline.
@@ -1236,11 +1263,11 @@ public:
         return value_watch(detail::make<dtt_watch_t>(dtt_topic_watch, handle_.get(), detail::c_text("filter", filter)));
     }
     // A ticket that admits one key to a managed topic: see dtt_topic_invite.
-    dtt::ticket invite(access_role role, milliseconds expires = std::chrono::hours(24)) const {
+    dtt::ticket invite(access_role role, duration expires = std::chrono::hours(24)) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite, handle_.get(), static_cast<std::int32_t>(role), detail::ms(expires))));
     }
     // The same, and the guest gets a name of at most 64 bytes.
-    dtt::ticket invite_named(access_role role, const std::string &name, milliseconds expires = std::chrono::hours(24)) const {
+    dtt::ticket invite_named(access_role role, const std::string &name, duration expires = std::chrono::hours(24)) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite_named, handle_.get(), static_cast<std::int32_t>(role),
                                                            detail::ms(expires), detail::c_text("name", name))));
     }
@@ -1271,7 +1298,7 @@ public:
     // Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
     void remove_stolen(const dtt::id &key) const { detail::call(dtt_topic_remove_stolen, handle_.get(), key.data(), key.size()); }
     // Removes another key, and waits up to the limit until the owner has collected its messages: see dtt_topic_remove_with.
-    removal remove_with(const dtt::id &key, kept_history history = kept_history::reachable, milliseconds limit = std::chrono::seconds(30)) const {
+    removal remove_with(const dtt::id &key, kept_history history = kept_history::reachable, duration limit = std::chrono::seconds(30)) const {
         const detail::handle<dtt_removal_t, dtt_removal_free> report(detail::make<dtt_removal_t>(
             dtt_topic_remove_with, handle_.get(), key.data(), key.size(), static_cast<std::int32_t>(history), detail::ms(limit)));
         return removal(report.get());
@@ -1310,7 +1337,7 @@ public:
         return found;
     }
     // Waits for a list with a higher version.
-    access_list access_after(std::uint64_t known, milliseconds limit = forever) const {
+    access_list access_after(std::uint64_t known, duration limit = forever) const {
         detail::call(dtt_topic_wait_access, handle_.get(), known, detail::ms(limit));
         return access();
     }
@@ -1421,7 +1448,7 @@ public:
     /// Until resume(), the node has no socket, sets no timer and locks no file. See dtt_node_suspend.
     void suspend() const { detail::call(dtt_node_suspend, handle_.get()); }
     /// Sends what is pending and fetches what is missing. Returns false if that is not done in time. See dtt_node_sync.
-    bool sync(milliseconds limit) const {
+    bool sync(duration limit) const {
         detail::report err;
         dtt_status_t status = dtt_node_sync(handle_.get(), detail::ms(limit), err);
         if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);

@@ -370,7 +370,28 @@ static void a_pair() {
     CHECK(dtt::event(*kept).kind() == DTT_EVENT_STATE_CHANGED);
 }
 
+static void spans_and_huge_durations() {
+    static_assert(dtt::duration(std::chrono::seconds::max()) == dtt::forever);
+    static_assert(dtt::duration(std::chrono::duration<std::uint64_t, std::milli>::max()) == dtt::forever);
+    static_assert(dtt::duration(std::chrono::seconds::min()) < 0ms);
+    static_assert(dtt::duration(2min) == 120000ms);
+    dtt::node node(dtt::config().use_testnet("127.0.0.1:1"));
+    dtt::topic topic = node.join(dtt::ticket::create());
+    auto watch = topic.watch("#");
+    dtt::pending_call call;
+    for (int attempt = 0; attempt < 2; attempt++) {
+        CHECK(!call.attempt([&] { return watch.recv(std::chrono::seconds::max()); }));
+        std::this_thread::sleep_for(20ms);
+    }
+#if __cplusplus >= 202002L
+    std::uint8_t letters[] = {'a', 'b', 'c'};
+    topic.broadcast(std::span(letters));
+    CHECK(dtt::topic_id(std::as_bytes(std::span(letters).subspan(1))) == dtt::topic_id("bc"));
+#endif
+}
+
 int main() {
+    spans_and_huge_durations();
     errors();
     a_queue_outlives_its_calls();
     tickets();

@@ -27,7 +27,7 @@ KINDS = {
     "relays": _STRING,
     "size": ("std::size_t value", "std::to_string(value)"),
     "sockets": _LIST,
-    "time": ("milliseconds value", "detail::time(value)"),
+    "time": ("duration value", "detail::time(value)"),
 }
 _NODE_ID = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
 #: For each kind: an argument of the test, and the text that the option then has.
