@@ -14,6 +14,9 @@ type Error struct {
 	// IsLogLocked says that a join has failed because another process has the topic's log open. [WithLogLockWait] lets a join wait for
 	// that.
 	IsLogLocked bool
+	// Refusal is the reason of [ErrRefused], as a fixed name such as "removed" or "invitation_expired". Later versions may have more
+	// names. It is empty for every other error.
+	Refusal string
 }
 
 // Error returns the message.
@@ -52,5 +55,6 @@ func try(call func(err why) status) error {
 		Message:     C.GoString(C.dtt_error_message(reason)),
 		IsWritten:   bool(C.dtt_error_is_written(reason)),
 		IsLogLocked: bool(C.dtt_error_is_log_locked(reason)),
+		Refusal:     C.GoString(C.dtt_error_refusal(reason)),
 	}
 }

@@ -13,7 +13,8 @@
  * - Results go to `out` pointers, which are written only when the call works.
  * - After a call, the library no longer needs the bytes and texts of its arguments. The description of a result says who frees it.
  * - Handles are made by functions that end in _new, _spawn, _join, _subscribe or _clone, and freed by the _free of their
- *   type, in any order. _free takes NULL and never waits. _close may be called twice, and is bounded in time.
+ *   type, in any order. _free takes NULL and never waits. _close may be called twice. It waits for peers at most
+ *   `close_timeout`, and for the disk as long as a log needs.
  * - Texts are UTF-8 and end with a zero. Names, secrets and payloads are bytes with a length. Times are milliseconds.
  */
 
@@ -122,8 +123,8 @@ enum dtt_status_t
     DTT_LOST = 14,
     // The library panicked. The message is the panic's text. Nothing else is affected. Please report it.
     DTT_PANIC = 100,
-    // This process was forked from one that used the library. The child cannot use the parent's handles or threads;
-    // start the library in the child only if the parent never did, or use exec.
+    // This process was forked from one in which the library had started threads, as for a node or a testnet. The child has none of them:
+    // fork before that, or use exec.
     DTT_FORKED = 101,
     // There is nothing now. This is not an error: dtt_events_try_recv returns it if no event waits.
     DTT_EMPTY = 102,
@@ -181,7 +182,7 @@ enum dtt_event_kind_t
     DTT_EVENT_KEY_IN_USE = 7,
     // Messages of an author are missing here: this node lacked them, and no other member had them. dtt_event_author
     // has their author, dtt_event_session its session, dtt_event_number the number of the first one, and dtt_event_missed
-    // says how many. Only private topics have this event.
+    // says how many. Only version 2 topics have this event.
     DTT_EVENT_MISSED = 8,
     // The history that the options `delivery.history` and `delivery.history_age` ask for has come. This event comes once,
     // also if there was no message. It does not come while the topic has no neighbor, nor if neither option is set. A queue
@@ -494,6 +495,8 @@ typedef struct dtt_answer_t dtt_answer_t;
 // A dtt_call_t serves one call at a time, and then further ones. While one is pending, a function that would wait returns DTT_BUSY and
 // does nothing, unless it repeats that call: the same function with equal arguments. Only its time limit may differ, and the first counts.
 //
+// A topic's broadcasts take effect in the order in which they were begun, also with several dtt_call_t. So do its writes of values.
+//
 // dtt_testnet_new, dtt_events_recv and the functions that end in _close wait all the same. An event loop uses dtt_events_fd,
 // dtt_topic_close_async and dtt_node_close_async instead.
 typedef struct dtt_call_t dtt_call_t;
@@ -594,8 +597,8 @@ typedef struct dtt_values_t dtt_values_t;
 // The present values that match a filter, and then their changes: dtt_topic_watch. It keeps its topic open until it is closed or freed.
 typedef struct dtt_watch_t dtt_watch_t;
 
-// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It may run
-// on any thread, also inside a dtt function. It must be quick, must not throw, and must not call dtt functions.
+// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It runs
+// on a thread of the library. It must be quick, must not throw, and must not call dtt functions.
 typedef void (*dtt_call_callback_t)(void *userdata);
 
 // The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
@@ -610,7 +613,7 @@ typedef void (*dtt_event_callback_t)(void *userdata, const dtt_event_t *event);
 // Derives the 32-byte encryption seed of a topic's records for one minute (unix time / 60), from the topic's id (32
 // bytes) and the hash of its secret (32 bytes), and writes it to `seed`. All members must derive the same seed.
 //
-// On a private topic the seed holds for half an hour, and `unix_minute` is its first minute. The id and the hash both
+// On a version 2 topic the seed holds for half an hour, and `unix_minute` is its first minute. The id and the hash both
 // follow from the name and the secret. The seed also decides where the records stand, and who is let in.
 //
 // Several threads of the library may call it at once, once per minute and slot. It must be quick, must not throw, and
@@ -663,7 +666,7 @@ dtt_status_t dtt_topic_invite_named(dtt_topic_t *topic,
                                     char **out,
                                     dtt_error_t **error);
 
-// Makes an invitation worthless. Fails if it has been used.
+// Revokes an invitation. Fails if it has been used.
 dtt_status_t dtt_topic_cancel_invitation(dtt_topic_t *topic, const char *ticket, dtt_error_t **error);
 
 // Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
@@ -715,7 +718,9 @@ dtt_status_t dtt_call_enter(dtt_call_t *call,
 
 #if !defined(_WIN32)
 // A descriptor that is readable when a function that has returned DTT_EMPTY should be called again. Sometimes that is too early, and
-// it returns DTT_EMPTY once more. Otherwise like dtt_events_fd: the descriptor belongs to the dtt_call_t, and each call returns the
+// it returns DTT_EMPTY once more. It is not readable while no call is pending.
+//
+// Otherwise like dtt_events_fd: the descriptor belongs to the dtt_call_t, and each call returns the
 // same one. Any thread. DTT_OK, DTT_SYSTEM (no descriptor is left), DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_call_fd(dtt_call_t *call,
                          int *out,
@@ -733,7 +738,8 @@ dtt_status_t dtt_call_set_callback(dtt_call_t *call,
                                    dtt_destructor_t destructor,
                                    dtt_error_t **error);
 
-// Frees a dtt_call_t, and ends what has begun with it and is not done. It never waits. NULL is fine. Any thread.
+// Frees a dtt_call_t, and ends what has begun with it and is not done. A thread that has entered it leaves it. It never waits. NULL is
+// fine. Any thread.
 void dtt_call_free(dtt_call_t *call);
 
 // Makes options with nothing set. Free them with dtt_config_free. Any thread. DTT_OK, DTT_NULL.
@@ -803,6 +809,10 @@ bool dtt_error_is_written(const dtt_error_t *error);
 // Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
 // join wait for that. False for every other error, and for NULL. Any thread.
 bool dtt_error_is_log_locked(const dtt_error_t *error);
+
+// Why a call has returned DTT_REFUSED, as a fixed name such as "removed" or "invitation_expired". Later versions may have more names. It
+// is an empty text for every other error, and for NULL. It is valid until the error is freed. Any thread.
+const char *dtt_error_refusal(const dtt_error_t *error);
 
 // Frees an error. NULL is fine. Any thread, also in a forked child.
 void dtt_error_free(dtt_error_t *error);
@@ -1116,7 +1126,7 @@ const uint8_t *dtt_member_status(const dtt_member_t *member,
 // When the member joined, by its own clock: unix time in milliseconds. 0 if its version of the library does not tell. Any thread.
 uint64_t dtt_member_since_ms(const dtt_member_t *member);
 
-// Lists the other members of a private topic, neighbors or not, as they are now. Free the list with dtt_members_free.
+// Lists the other members of a version 2 topic, neighbors or not, as they are now. Free the list with dtt_members_free.
 //
 // The first call asks the neighbors, who ask theirs, and takes 2 s at most. From then on, the topic follows who comes and goes, and
 // its queues get DTT_EVENT_MEMBER_JOINED, DTT_EVENT_MEMBER_CHANGED and DTT_EVENT_MEMBER_LEFT. Who leaves is gone at once. Who is
@@ -1212,7 +1222,7 @@ dtt_status_t dtt_node_join_id(dtt_node_t *node,
                               dtt_topic_t **out,
                               dtt_error_t **error);
 
-// Joins a private topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
+// Joins a version 2 topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
 // nodes, the topic dials them at once and also looks in the DHT. Otherwise like dtt_node_join. It can also return
 // DTT_BAD_UTF8.
 dtt_status_t dtt_node_join_ticket(dtt_node_t *node,
@@ -1431,7 +1441,7 @@ const uint8_t *dtt_removal_unanswered(const dtt_removal_t *removal,
 // Frees a report. NULL is fine. Any thread, also in a forked child.
 void dtt_removal_free(dtt_removal_t *removal);
 
-// Asks one member of a private topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
+// Asks one member of a version 2 topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
 // if that is DTT_FOREVER. `member` is its id: DTT_ID_LEN bytes. It need not be a neighbor. Nobody else can read request or answer.
 // Both have at most dtt_topic_max_message_size bytes. Free the answer with dtt_answer_free.
 //
@@ -1484,7 +1494,7 @@ const uint8_t *dtt_answer_data(const dtt_answer_t *answer,
 // Frees an answer. NULL is fine. Any thread, also in a forked child.
 void dtt_answer_free(dtt_answer_t *answer);
 
-// Makes the library call a function for each request of another member of a private topic, from now on. This does not keep the topic
+// Makes the library call a function for each request of another member of a version 2 topic, from now on. This does not keep the topic
 // open. Another callback replaces the present one, for all handles of the topic. Without one, members that ask get DTT_UNSUPPORTED
 // after a second.
 //
@@ -1613,7 +1623,7 @@ dtt_status_t dtt_testnet_config(const dtt_testnet_t *testnet, dtt_config_t **out
 // Ends a testnet. NULL is fine. Any thread.
 void dtt_testnet_free(dtt_testnet_t *testnet);
 
-// Makes the ticket of a new private topic, which nobody can guess. Whoever has the ticket can join with dtt_node_join_ticket.
+// Makes the ticket of a new version 2 topic, which nobody can guess. Whoever has the ticket can join with dtt_node_join_ticket.
 //
 // A ticket is a text that begins with "dtt". It is as secret as a topic's secret: show it only to people who should be
 // members. People see the `name`, which has no other effect. It has at most 255 bytes and no control characters, and
@@ -1622,7 +1632,7 @@ dtt_status_t dtt_ticket_create(const char *name,
                                char **out,
                                dtt_error_t **error);
 
-// Makes the ticket of the private topic that dtt_node_join joins by this name and secret. The name has to be UTF-8
+// Makes the ticket of the version 2 topic that dtt_node_join joins by this name and secret. The name has to be UTF-8
 // with at most 255 bytes and no control characters, and people see it. Otherwise like dtt_ticket_create. The call
 // takes some tens of milliseconds, since the secret is stretched. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL,
 // DTT_BAD_LENGTH, DTT_BAD_UTF8.
@@ -1665,7 +1675,7 @@ dtt_status_t dtt_topic_subscribe(dtt_topic_t *topic, dtt_events_t **out, dtt_err
 // content that does not fit into a gossip message.
 //
 // Without a neighbor nobody hears the message, although the call returns DTT_OK. So call dtt_topic_wait_joined first.
-// A member that joins later gets it only if it asks for the history (the option `delivery.history`).
+// A member that joins later gets it only within `delivery.recent` (3 s), or if it asks for earlier messages (`delivery.history`).
 //
 // On a topic of protocol version 1, nobody fetches messages, and an identical payload within about 90 s is dropped as a
 // duplicate.
@@ -1673,7 +1683,10 @@ dtt_status_t dtt_topic_subscribe(dtt_topic_t *topic, dtt_events_t **out, dtt_err
 // The call returns when the gossip layer has taken the message. If that takes longer than the option
 // `timeouts.broadcast_timeout` (5 s by default), it returns DTT_TIMEOUT. Any thread. DTT_OK, DTT_TOO_LARGE,
 // DTT_CLOSED, DTT_TIMEOUT, DTT_GOSSIP, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_broadcast(dtt_topic_t *topic, const uint8_t *data, size_t length, dtt_error_t **error);
+dtt_status_t dtt_topic_broadcast(dtt_topic_t *topic,
+                                 const uint8_t *data,
+                                 size_t length,
+                                 dtt_error_t **error);
 
 // Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and 4,057 on
 // a topic of protocol version 1. Otherwise like dtt_topic_broadcast.
@@ -1712,15 +1725,15 @@ dtt_state_t dtt_topic_state(const dtt_topic_t *topic);
 // its node wakes this call. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_wait_joined(dtt_topic_t *topic, uint64_t timeout_ms, dtt_error_t **error);
 
-// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a private topic it follows from the secret, and nobody can get
+// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a version 2 topic it follows from the secret, and nobody can get
 // in with it. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_id(const dtt_topic_t *topic, uint8_t *id, dtt_error_t **error);
 
-// The version of the protocol that the topic speaks. It is 2 for a private topic, otherwise 1. 0 if the argument is
+// The version of the protocol that the topic speaks. It is 2 by default, otherwise 1. 0 if the argument is
 // not a topic. Any thread.
 uint32_t dtt_topic_protocol(const dtt_topic_t *topic);
 
-// Makes a ticket for a private topic, which lets others in without its name and secret; see dtt_ticket_create.
+// Makes a ticket for a version 2 topic, which lets others in without its name and secret; see dtt_ticket_create.
 //
 // With `addresses` it names this node, and up to 7 of its neighbors, and where they can be reached now. Whoever joins
 // with the ticket dials them at once and also looks in the DHT. The option `address_hints` limits which addresses of

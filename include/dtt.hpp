@@ -94,19 +94,23 @@ private:
 // A call that failed.
 class error : public std::runtime_error {
 public:
-    error(dtt_status_t status, const char *message, bool is_written = false, bool is_log_locked = false)
-        : std::runtime_error(message), status_(status), is_written_(is_written), is_log_locked_(is_log_locked) {}
+    error(dtt_status_t status, const char *message, bool is_written = false, bool is_log_locked = false, const char *refusal = "")
+        : std::runtime_error(message), status_(status), is_written_(is_written), is_log_locked_(is_log_locked), refusal_(refusal) {}
     dtt_status_t status() const noexcept { return status_; }
     const char *name() const noexcept { return dtt_status_name(status_); }
     // Whether topic::set or topic::erase has written although it has timed out: see dtt_error_is_written.
     bool is_written() const noexcept { return is_written_; }
     // Whether a join has failed because another process has the topic's log open: see dtt_error_is_log_locked.
     bool is_log_locked() const noexcept { return is_log_locked_; }
+    // Why the call was refused, or an empty text: see dtt_error_refusal.
+    std::string_view refusal() const noexcept { return refusal_.what(); }
 
 private:
     dtt_status_t status_;
     bool is_written_;
     bool is_log_locked_;
+    // Unlike a string, this is copied without throwing.
+    std::runtime_error refusal_;
 };
 
 namespace detail {
@@ -141,7 +145,7 @@ public:
     ~report() { dtt_error_free(error_); }
     operator dtt_error_t **() noexcept { return &error_; }
     [[noreturn]] void raise(dtt_status_t status) const {
-        throw error(status, dtt_error_message(error_), dtt_error_is_written(error_), dtt_error_is_log_locked(error_));
+        throw error(status, dtt_error_message(error_), dtt_error_is_written(error_), dtt_error_is_log_locked(error_), dtt_error_refusal(error_));
     }
 
 private:

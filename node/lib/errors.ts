@@ -17,12 +17,15 @@ export class DttError extends Error {
   readonly written: boolean;
   /** Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that. */
   readonly logLocked: boolean;
+  /** Why the call was refused, as a fixed name such as `removed` or `invitation_expired`. Later versions may have more names. */
+  readonly refusal: string | undefined;
 
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; written?: boolean; logLocked?: boolean }) {
+  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; written?: boolean; logLocked?: boolean; refusal?: string }) {
     super(message, options);
     this.code = code;
     this.written = options?.written ?? false;
     this.logLocked = options?.logLocked ?? false;
+    this.refusal = options?.refusal;
   }
 }
 
@@ -47,6 +50,8 @@ function of(thrown: unknown): unknown {
   if (!isError(thrown) || thrown instanceof DttError || !('code' in thrown)) return thrown;
   if (thrown.code === 'UNCONFIRMED') return new DttError('DTT_TIMEOUT', thrown.message, { written: true });
   if (thrown.code === 'LOG_LOCKED') return new DttError('DTT_INVALID_ARGUMENT', thrown.message, { logLocked: true });
+  const refusal = /^REFUSED:(.+)/.exec(String(thrown.code))?.[1];
+  if (refusal) return new DttError('DTT_REFUSED', thrown.message, { refusal });
   const code = `DTT_${String(thrown.code)}`;
   return known.has(code) ? new DttError(code as ErrorCode, thrown.message) : new TypeError(thrown.message);
 }

@@ -10,29 +10,32 @@ pub(crate) type Result<T> = std::result::Result<T, Fault>;
 /// An error that JavaScript gets as soon as it asks for the result. Its code is the name in the engine's table.
 #[derive(Debug, Clone)]
 pub struct Fault {
-    code: &'static str,
+    code: Cow<'static, str>,
     message: Cow<'static, str>,
 }
 
 impl Fault {
     pub(crate) fn argument(argument: &str, problem: impl std::fmt::Display) -> Self {
-        Self { code: ErrorKind::InvalidArgument.name(), message: format!("{argument}: {problem}").into() }
+        Self { code: ErrorKind::InvalidArgument.name().into(), message: format!("{argument}: {problem}").into() }
     }
 
     pub(crate) fn internal(problem: impl std::fmt::Display) -> Self {
-        Self { code: ErrorKind::Internal.name(), message: format!("internal error: {problem}").into() }
+        Self { code: ErrorKind::Internal.name().into(), message: format!("internal error: {problem}").into() }
     }
 }
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         // A thrown error has only a code and a message. `errors.ts` turns the codes that are no kinds into fields.
+        if let Some(refusal) = error.refusal() {
+            return Self { code: format!("REFUSED:{}", refusal.name()).into(), message: error.to_string().into() };
+        }
         let code = match error.kind() {
             _ if error.is_written() => "UNCONFIRMED",
             _ if error.is_log_locked() => "LOG_LOCKED",
             kind => kind.name(),
         };
-        Self { code, message: error.to_string().into() }
+        Self { code: code.into(), message: error.to_string().into() }
     }
 }
 
@@ -43,11 +46,11 @@ impl From<dtt_embed::Error> for Fault {
             // Node.js does not fork, and these are the errors of listeners, which it does not use.
             _ => ErrorKind::Internal,
         };
-        Self { code: kind.name(), message: error.to_string().into() }
+        Self { code: kind.name().into(), message: error.to_string().into() }
     }
 }
 
-impl From<Fault> for JsError<&'static str> {
+impl From<Fault> for JsError<Cow<'static, str>> {
     fn from(fault: Fault) -> Self {
         napi::Error::new(fault.code, fault.message).into()
     }

@@ -68,7 +68,10 @@ class InternalError(DttError):
 
 class RefusedError(DttError):
     """The program of the member that was asked refuses the request, or has failed. A handler that raises this refuses, and its
-    program does not log it."""
+    program does not log it. A managed topic and a full table of values refuse calls, too."""
+
+    refusal: str | None = None
+    """Why, as a fixed name such as ``"removed"`` or ``"invitation_expired"``. Later versions may have more names."""
 
 
 class NotAMemberError(DttError):
@@ -127,7 +130,7 @@ for _class in (DttError, HandlerBusyError, *BY_KIND.values()):
     _class.__module__ = "dtt"
 
 
-def of_kind(kind: int, message: str) -> DttError:
+def of_kind(kind: int, message: str, refusal: str | None = None) -> DttError:
     """The exception for an error of the engine."""
     number = _errno(message)
     error: DttError
@@ -138,6 +141,8 @@ def of_kind(kind: int, message: str) -> DttError:
         error = BY_KIND.get(kind, InternalError)(message)
     if isinstance(error, StorageError):
         error.errno = number
+    if isinstance(error, RefusedError):
+        error.refusal = refusal
     return error
 
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use dtt_core::{Error, ErrorKind};
+use dtt_core::{Error, ErrorKind, Refusal};
 use pyo3::{prelude::*, sync::PyOnceLock, types::PyAny};
 
 /// The exception class: the number of an [`ErrorKind`], or a kind that only Python has.
@@ -29,11 +29,12 @@ impl FaultKind {
 pub(crate) struct Fault {
     kind: FaultKind,
     message: Cow<'static, str>,
+    refusal: Option<Refusal>,
 }
 
 impl Fault {
     pub(crate) fn new(kind: FaultKind, message: impl Into<Cow<'static, str>>) -> Self {
-        Self { kind, message: message.into() }
+        Self { kind, message: message.into(), refusal: None }
     }
 
     pub(crate) fn argument(argument: &str, problem: impl std::fmt::Display) -> Self {
@@ -61,7 +62,7 @@ impl From<Error> for Fault {
             _ if error.is_written() => FaultKind::UNCONFIRMED,
             _ => FaultKind::of(error.kind()),
         };
-        Self::new(kind, error.to_string())
+        Self { refusal: error.refusal(), ..Self::new(kind, error.to_string()) }
     }
 }
 
@@ -69,8 +70,8 @@ impl From<Fault> for PyErr {
     fn from(fault: Fault) -> Self {
         static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         Python::attach(|py| {
-            let made =
-                MAKE.import(py, "dtt._errors", "of_kind").and_then(|make| make.call1((fault.kind.0, fault.message)));
+            let arguments = (fault.kind.0, fault.message, fault.refusal.map(Refusal::name));
+            let made = MAKE.import(py, "dtt._errors", "of_kind").and_then(|make| make.call1(arguments));
             made.map_or_else(|error| error, PyErr::from_value)
         })
     }

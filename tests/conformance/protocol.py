@@ -34,6 +34,7 @@ class Outcome:
     code: int | None = None
     is_written: bool = False
     is_log_locked: bool = False
+    refusal: str = ""
 
 
 @dataclass
@@ -55,6 +56,11 @@ class Command:
         outcome = await self.outcome
         assert outcome.code == code and text in outcome.text, f"{self.line}: {outcome}, not {code.name} {text}"
         assert (outcome.is_written, outcome.is_log_locked) == (is_written, is_log_locked), f"{self.line}: {outcome}"
+        assert bool(outcome.refusal) == (code == Code.REFUSED), f"{self.line}: {outcome}"
+
+    async def is_refused(self, refusal: str, text: str = "") -> None:
+        await self.fails(Code.REFUSED, text)
+        assert self.outcome.result().refusal == refusal, f"{self.line}: {self.outcome.result()}, not {refusal}"
 
     async def until(self, holds: Callable[[], bool]) -> None:
         """Waits until something is true of the items."""
@@ -130,4 +136,5 @@ class Driver:
         code = int(words.pop(0)) if kind == "error" else None
         is_written = kind == "error" and words.pop(0) == "true"
         is_log_locked = kind == "error" and words.pop(0) == "true"
-        command.outcome.set_result(Outcome(kind, " ".join(words), code, is_written, is_log_locked))
+        refusal = words.pop(0) if kind == "error" else ""
+        command.outcome.set_result(Outcome(kind, " ".join(words), code, is_written, is_log_locked, refusal))

@@ -350,7 +350,7 @@ async def requests_that_are_answered_or_refused_free_their_capacity(world: World
     sent = numbered(0, TIMES * OPEN_REQUESTS)
     await asyncio.gather(*(world.echoes(client, server, content) for content in sent))
     refused = [b"refuse-" + content for content in sent]
-    await asyncio.gather(*(world.ask(client, server, text).fails(Code.REFUSED, text.decode()) for text in refused))
+    await asyncio.gather(*(world.ask(client, server, text).is_refused("handler", text.decode()) for text in refused))
     assert sorted(call.content for call in world.calls) == sorted(sent + refused), "each is handled once"
     assert {call.author for call in world.calls} == {client.node.id}
 
@@ -661,9 +661,11 @@ async def an_invitation_admits_one_lasting_key_with_its_role(world: World) -> No
     await begin("join", "", (await world.node()).name, used, "", "", "").fails(Code.INVALID_ARGUMENT, "lasting key")
     reader = await world.join(await world.keyed("state_dir"), used)
     for invitation, cause in (used, "used"), (canceled, "canceled"):
-        await begin("join", "", (await world.keyed()).name, invitation, "", "", "").fails(Code.REFUSED, cause)
-    await begin("broadcast", reader.name, b"no").fails(Code.REFUSED, "reader")
-    await begin("remove", reader.name, node.id).fails(Code.REFUSED, "admins")
+        await begin("join", "", (await world.keyed()).name, invitation, "", "", "").is_refused(
+            f"invitation_{cause}", cause
+        )
+    await begin("broadcast", reader.name, b"no").is_refused("read_only", "reader")
+    await begin("remove", reader.name, node.id).is_refused("not_admin", "admins")
     read = begin("read", await world.queue(reader), 1)
     await do("broadcast", owner.name, b"hello")
     await read.ok()
@@ -687,8 +689,8 @@ async def an_admin_admits_keys_and_removes_one_which_is_told(world: World) -> No
         version, signer, has_conflict, *keys = found.split(",")
         assert (version, signer, has_conflict) == ("3", node.id, "false")
         assert set(keys) == {f"{node.id}={ADMIN}", f"{admin.node.id}={ADMIN}", f"{absent.id}={WRITER}", lost.id}
-    await told.fails(Code.REFUSED, "removed")
-    await begin("broadcast", writer.name, b"after").fails(Code.REFUSED, "removed")
+    await told.is_refused("removed", "removed")
+    await begin("broadcast", writer.name, b"after").is_refused("removed", "removed")
     await do("stop", node.name)
     await begin("remove", admin.name, absent.id).fails(Code.NOT_A_MEMBER, "owner")
 
@@ -855,7 +857,9 @@ async def a_join_takes_options_a_schedule_and_a_timeout(world: World) -> None:
     assert (await do("about", reader.name)).split(",")[2] == str(MAX_PAYLOAD // 2)
     await excluded.fails(Code.TIMEOUT)
     # The node's other options stay.
-    await world.driver.begin("set", reader.name, b"key", "", NO_TIMEOUT, bytes(1024)).fails(Code.REFUSED, "1024 bytes")
+    await world.driver.begin("set", reader.name, b"key", "", NO_TIMEOUT, bytes(1024)).is_refused(
+        "table_full", "1024 bytes"
+    )
 
     # A message above the reader's own limit is missing for it.
     queue = await world.queue(reader)
@@ -1055,7 +1059,7 @@ async def a_removal_reports_what_it_has_collected(world: World) -> None:
     writer = await world.join(await world.keyed("state_dir"), await do("invite", owner.name, WRITER, NO_TIMEOUT))
     for content in numbered(0, 3):
         await do("confirm", writer.name, content, 2, NO_TIMEOUT)
-    await begin("collect", owner.name, writer.node.id, "").fails(Code.REFUSED)
+    await begin("collect", owner.name, writer.node.id, "").is_refused("key_not_removed")
     assert await do("remove_with", owner.name, writer.node.id, REACHABLE, NO_TIMEOUT) == "3,false"
     assert await do("collect", owner.name, writer.node.id, stranger.id) == f"3,false,{stranger.id}"
     assert await do("collect", owner.name, writer.node.id, keeper.node.id) == "3,false"
@@ -1083,7 +1087,7 @@ async def a_chosen_member_restores_a_lost_access_list(world: World) -> None:
     ]
     ticket = await do("ticket", (await world.join(writer, released["ticket"])).name)
     lost = await world.join(owner, ticket)
-    await world.driver.begin("invite", lost.name, READER, NO_TIMEOUT).fails(Code.REFUSED, "access list")
+    await world.driver.begin("invite", lost.name, READER, NO_TIMEOUT).is_refused("list_missing", "access list")
     await do("close", lost.name)
     restored = next(_names)
     await do("join_access", restored, owner.name, ticket, "", writer.id)

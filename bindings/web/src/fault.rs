@@ -22,7 +22,11 @@ impl<E: Into<Error>> From<E> for Fault {
 impl From<Fault> for JsValue {
     fn from(Fault(error): Fault) -> Self {
         let thrown = js_sys::Error::new(&error.to_string());
-        let code = if error.is_written() { "UNCONFIRMED" } else { error.kind().name() };
+        let code = match error.refusal() {
+            Some(refusal) => format!("REFUSED:{}", refusal.name()),
+            None if error.is_written() => "UNCONFIRMED".to_owned(),
+            None => error.kind().name().to_owned(),
+        };
         Reflect::set(&thrown, &"code".into(), &code.into()).map_or_else(|other| other, |_| thrown.into())
     }
 }

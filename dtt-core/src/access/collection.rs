@@ -15,6 +15,7 @@ use crate::{
         error::{Error, Result},
         ids::PeerId,
         mode::NodeMode,
+        refusal::Refusal,
         sync::Unpoisoned,
         time::{Instant, timeout, timeout_at},
         weak_map::WeakMap,
@@ -134,7 +135,9 @@ impl Collector {
         match self.ask_owner(Request::Collect { key, keepers }).await {
             Ok(Reply::Report(report)) => Ok(report.into()),
             Ok(Reply::Denied(denial)) => Err(denial.into()),
-            Err(error) if error.is_reset() => Err(Error::Denied("the owner's release cannot collect history".into())),
+            Err(error) if error.is_reset() => {
+                Err(Error::Denied(format!("{}, which cannot collect history", Refusal::OwnerTooOld.words())))
+            }
             _ => Err(Error::Lost),
         }
     }

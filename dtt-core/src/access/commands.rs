@@ -18,6 +18,7 @@ use crate::{
         clock::unix_ms,
         error::{Error, Result},
         ids::PeerId,
+        refusal::Refusal,
         time::{Instant, sleep_until, timeout},
     },
     gossip::Gossip,
@@ -211,7 +212,7 @@ impl Commands {
             Ok(reply) => Ok(reply),
             // Such an owner signs no rosters, and resets the stream of a request that it does not know.
             Err(_) if needs_rosters && self.exchange.compare(owner).await && state.view.borrow().lacks_names() => {
-                Err(Error::Denied("the owner runs an earlier release, which knows neither names nor handles".into()))
+                Err(Error::Denied(format!("{}, which knows neither names nor handles", Refusal::OwnerTooOld.words())))
             }
             Err(_) => Err(Error::Lost),
         }
@@ -223,22 +224,24 @@ impl From<Denial> for Error {
         Self::Denied(match denial {
             Denial::OwnerAbsent => return Self::NotAMember("the topic's owner cannot be reached"),
             Denial::NotStored => return Self::System("the owner's disk does not take the change".into()),
-            Denial::ListFull => format!("the list is full: the limit is {MAX_KEYS} keys, removed ones included"),
-            Denial::TooManyInvitations => format!("{MAX_INVITATIONS} invitations are open, which is the limit"),
-            Denial::NotAdmin => "only the owner and admins may do this".into(),
-            Denial::UnknownInvitation => "the owner does not know the invitation".into(),
-            Denial::Used => "the invitation has been used".into(),
-            Denial::Expired => "the invitation has expired".into(),
-            Denial::Canceled => "the invitation was canceled".into(),
-            Denial::Removed => "the key was removed for good".into(),
-            Denial::NotListed => "the key is not on the list".into(),
+            Denial::ListFull => {
+                format!("{}: the limit is {MAX_KEYS} keys, removed ones included", Refusal::ListFull.words())
+            }
+            Denial::TooManyInvitations => format!("{MAX_INVITATIONS} {}", Refusal::TooManyInvitations.words()),
+            Denial::NotAdmin => Refusal::NotAdmin.words().into(),
+            Denial::UnknownInvitation => Refusal::InvitationUnknown.words().into(),
+            Denial::Used => Refusal::InvitationUsed.words().into(),
+            Denial::Expired => Refusal::InvitationExpired.words().into(),
+            Denial::Canceled => Refusal::InvitationCanceled.words().into(),
+            Denial::Removed => Refusal::KeyRemoved.words().into(),
+            Denial::NotListed => Refusal::KeyNotListed.words().into(),
             Denial::NoMember => {
                 return Self::NotAMember("the topic's owner has no neighbor that could name the keepers");
             }
-            Denial::NotRemoved => "the key has not been removed".into(),
-            Denial::Outdated => "the list has changed since the key was looked up".into(),
-            Denial::IsOwner => "the owner cannot be removed".into(),
-            Denial::Demotion => "a role cannot be lowered: remove the key, and admit a new one".into(),
+            Denial::NotRemoved => Refusal::KeyNotRemoved.words().into(),
+            Denial::Outdated => Refusal::ListChanged.words().into(),
+            Denial::IsOwner => Refusal::KeyIsOwner.words().into(),
+            Denial::Demotion => Refusal::Demotion.words().into(),
         })
     }
 }

@@ -26,7 +26,9 @@ use crate::{
     base::{
         error::{Error, Result},
         ids::PeerId,
-        probe, random, task,
+        probe, random,
+        refusal::Refusal,
+        task,
         time::timeout,
     },
     delivery::Delivery,
@@ -121,8 +123,8 @@ impl Access {
         match self.state.role(&self.state.own) {
             Some(Role::Writer | Role::Admin) => Ok(()),
             _ if probe::ignores("role") => Ok(()),
-            Some(Role::Reader) => Err(Error::Denied("this node is a reader, and may not publish".into())),
-            None => Err(Error::Denied("no member has shown that this node is on the list".into())),
+            Some(Role::Reader) => Err(Error::denied(Refusal::ReadOnly)),
+            None => Err(Error::denied(Refusal::NotAdmitted)),
         }
     }
 

@@ -27,7 +27,9 @@ use crate::{
         error::{Error, Result},
         ids::PeerId,
         platform::HAS_FILES,
-        probe, task,
+        probe,
+        refusal::Refusal,
+        task,
     },
     config::TopicConfig,
     delivery::{Authors, Standing},
@@ -42,6 +44,7 @@ use crate::{
     },
 };
 
+/// It begins with the words of [`Refusal::ListMissing`].
 const NO_LIST: &str = "the log has messages but no access list, so this node serves and publishes nothing until the topic's \
      owner, or a member that `dtt list --list-from` names, has supplied one";
 
@@ -397,7 +400,7 @@ fn warn_once(place: &mut Tracked, error: &io::Error) {
 }
 
 pub(super) fn removed() -> Error {
-    Error::Denied("this node was removed from the topic".into())
+    Error::denied(Refusal::Removed)
 }
 
 impl Authors for AccessState {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::ticket_error::TicketError;
+use super::{refusal::Refusal, ticket_error::TicketError};
 
 /// What went wrong, as a number that never changes its meaning.
 ///
@@ -238,6 +238,22 @@ impl Error {
     pub fn is_log_locked(&self) -> bool {
         // Programs match this variant with both of its fields, so it can get no third one.
         matches!(self, Error::InvalidArgument { argument: "log.path", problem } if problem.ends_with(LOG_IS_LOCKED))
+    }
+
+    /// Why the call was refused, if the kind is [`ErrorKind::Refused`].
+    pub fn refusal(&self) -> Option<Refusal> {
+        match self {
+            Error::Refused(_) => Some(Refusal::Handler),
+            Error::TableFull(_) => Some(Refusal::TableFull),
+            Error::Denied(message) => Refusal::of_denial(message),
+            _ => None,
+        }
+    }
+
+    /// The error for a call that a managed topic does not allow.
+    #[cfg(feature = "net")]
+    pub(crate) fn denied(refusal: Refusal) -> Self {
+        Error::Denied(refusal.words().into())
     }
 
     /// The error for a component that needs a socket and a thread. `EAGAIN` means that no thread is left.

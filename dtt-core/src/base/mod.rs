@@ -33,6 +33,7 @@ pub(crate) mod ranges;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(crate) mod reconcile;
 pub(crate) mod redaction;
+pub(crate) mod refusal;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;
 #[cfg(any(feature = "net", feature = "fuzzing"))]

@@ -19,6 +19,7 @@ pub struct dtt_error_t {
     message: CString,
     is_written: bool,
     is_log_locked: bool,
+    refusal: CString,
 }
 
 impl Opaque for dtt_error_t {
@@ -34,6 +35,7 @@ pub(super) fn report(error: *mut *mut dtt_error_t, fault: Fault) {
             message,
             is_written: fault.is_written,
             is_log_locked: fault.is_log_locked,
+            refusal: CString::new(fault.refusal.map_or("", dtt_core::Refusal::name)).unwrap_or_default(),
         });
     }
 }
@@ -66,6 +68,13 @@ pub unsafe extern "C" fn dtt_error_is_written(error: *const dtt_error_t) -> bool
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_error_is_log_locked(error: *const dtt_error_t) -> bool {
     handle::borrow(error, "error").is_ok_and(|error| error.is_log_locked)
+}
+
+/// Why a call has returned DTT_REFUSED, as a fixed name such as "removed" or "invitation_expired". Later versions may have more names. It
+/// is an empty text for every other error, and for NULL. It is valid until the error is freed. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_error_refusal(error: *const dtt_error_t) -> *const c_char {
+    handle::borrow(error, "error").map_or(c"".as_ptr(), |error| error.refusal.as_ptr())
 }
 
 /// Frees an error. NULL is fine. Any thread, also in a forked child.

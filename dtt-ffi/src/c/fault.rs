@@ -11,11 +11,12 @@ pub(super) struct Fault {
     pub(super) is_written: bool,
     /// See [`dtt_core::Error::is_log_locked`].
     pub(super) is_log_locked: bool,
+    pub(super) refusal: Option<dtt_core::Refusal>,
 }
 
 impl Fault {
     pub(super) fn new(status: dtt_status_t, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), is_written: false, is_log_locked: false }
+        Self { status, message: message.into(), is_written: false, is_log_locked: false, refusal: None }
     }
 
     pub(super) fn unknown_option(argument: &str, value: i32, choices: &str) -> Self {
@@ -30,6 +31,7 @@ impl From<dtt_core::Error> for Fault {
             message: error.to_string(),
             is_written: error.is_written(),
             is_log_locked: error.is_log_locked(),
+            refusal: error.refusal(),
         }
     }
 }

@@ -100,6 +100,8 @@ pub enum RawError {
         failure: RequestFailure,
         /// The message.
         reason: String,
+        /// The name of a refusal's reason.
+        refusal: Option<String>,
     },
     /// It was cancelled.
     #[error("the call was cancelled")]
@@ -147,7 +149,11 @@ impl From<dtt_core::Error> for RawError {
                 Self::failed(Kind::Timeout, error.to_string().replacen(what, &camel(what), 1))
             }
             other => match RequestFailure::of(other.kind()) {
-                Some(failure) => Self::NotAnswered { failure, reason: other.to_string() },
+                Some(failure) => Self::NotAnswered {
+                    failure,
+                    reason: other.to_string(),
+                    refusal: other.refusal().map(|refusal| refusal.name().to_owned()),
+                },
                 None => Self::Failed {
                     kind: other.kind().into(),
                     reason: other.to_string(),

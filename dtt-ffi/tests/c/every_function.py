@@ -35,6 +35,7 @@ OPTIONAL = {
 }
 # What functions without a status answer when their handle is wrong.
 ANSWERS = {
+    "dtt_error_refusal": "strcmp({}, \"\") == 0",
     "dtt_error_message": "strcmp({}, \"\") == 0",
     "dtt_event_kind": "{} == DTT_EVENT_NONE",
     "dtt_event_data": "{} == NULL && size == 0",

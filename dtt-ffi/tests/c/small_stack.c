@@ -112,6 +112,7 @@ static int changed(void) {
     CALL(dtt_error_message, *dtt_error_message(error) != 0)                                                            \
     CALL(dtt_error_is_written, !dtt_error_is_written(error))                                                            \
     CALL(dtt_error_is_log_locked, !dtt_error_is_log_locked(error))                                                      \
+    CALL(dtt_error_refusal, *dtt_error_refusal(error) == 0)                                                            \
     CALL(dtt_error_free, (dtt_error_free(error), error = NULL, 1))                                                     \
     CALL(dtt_log_set_callback, !dtt_log_set_callback(DTT_LOG_TRACE, on_line, NULL, NULL, &error))                      \
     CALL(dtt_config_new, !dtt_config_new(&config, &error))                                                             \

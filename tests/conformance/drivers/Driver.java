@@ -56,8 +56,8 @@ public final class Driver {
             say(id, "canceled");
         } catch (Exception thrown) {
             Throwable error = thrown instanceof ExecutionException ? thrown.getCause() : thrown;
-            if (error instanceof DttFailure failure) say(id, "error", failure.getCode(), failure.isWritten(), failure.isLogLocked(), error);
-            else say(id, "error", 0, false, false, error);
+            if (error instanceof DttFailure failure) say(id, "error", failure.getCode(), failure.isWritten(), failure.isLogLocked(), failure.getRefusal(), error);
+            else say(id, "error", 0, false, false, "", error);
         }
     }
 

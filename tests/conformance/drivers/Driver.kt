@@ -240,8 +240,8 @@ fun main() {
                 when (error) {
                     null -> Unit
                     is CancellationException -> say(id, "canceled")
-                    is DttFailure -> say(id, "error", error.code, error.isWritten, error.isLogLocked, error)
-                    else -> say(id, "error", 0, false, false, error)
+                    is DttFailure -> say(id, "error", error.code, error.isWritten, error.isLogLocked, error.refusal, error)
+                    else -> say(id, "error", 0, false, false, "", error)
                 }
             }
         }

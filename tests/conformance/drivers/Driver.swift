@@ -284,9 +284,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
                 } catch is CancellationError {
                     say("\(id) canceled")
                 } catch let error as any DttFailure {
-                    say("\(id) error \(error.code) \(error.isWritten) \(error.isLogLocked) \(error.message)")
+                    say("\(id) error \(error.code) \(error.isWritten) \(error.isLogLocked) \(error.refusal ?? "") \(error.message)")
                 } catch {
-                    say("\(id) error 0 false false \(error)")
+                    say("\(id) error 0 false false  \(error)")
                 }
             }
         }

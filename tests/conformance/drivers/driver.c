@@ -762,8 +762,8 @@ static void *run(void *given) {
         say("%s canceled", command->id);
     } else {
         const dtt_error_t *error = command->error;
-        say("%s error %d %s %s %s", command->id, (int)status, flag(dtt_error_is_written(error)), flag(dtt_error_is_log_locked(error)),
-            dtt_error_message(error));
+        say("%s error %d %s %s %s %s", command->id, (int)status, flag(dtt_error_is_written(error)), flag(dtt_error_is_log_locked(error)),
+            dtt_error_refusal(error), dtt_error_message(error));
     }
     free(value);
     dtt_string_free(text);

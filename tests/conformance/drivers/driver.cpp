@@ -169,7 +169,7 @@ public:
         } catch (const canceled &) {
             say(id, "canceled");
         } catch (const dtt::error &error) {
-            say(id, "error", static_cast<int>(error.status()), flag(error.is_written()), flag(error.is_log_locked()), error.what());
+            say(id, "error", static_cast<int>(error.status()), flag(error.is_written()), flag(error.is_log_locked()), error.refusal(), error.what());
         }
     }
 

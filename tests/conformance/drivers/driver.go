@@ -530,9 +530,9 @@ func main() {
 			case errors.Is(err, context.Canceled):
 				out.Println(id, "canceled")
 			case errors.Is(err, context.DeadlineExceeded):
-				out.Println(id, "error", int(dtt.ErrTimeout), failure.IsWritten, failure.IsLogLocked, err)
+				out.Println(id, "error", int(dtt.ErrTimeout), failure.IsWritten, failure.IsLogLocked, failure.Refusal, err)
 			default:
-				out.Println(id, "error", int(failure.Status), failure.IsWritten, failure.IsLogLocked, err)
+				out.Println(id, "error", int(failure.Status), failure.IsWritten, failure.IsLogLocked, failure.Refusal, err)
 			}
 		}()
 	}

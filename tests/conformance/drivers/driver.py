@@ -318,7 +318,8 @@ def ended(id: str, task: asyncio.Task[object]) -> None:
             code for kind in type(error).__mro__ for code, known in BY_KIND.items() if known is kind and code < 1000
         ]
         flags = (isinstance(error, dtt.UnconfirmedError), isinstance(error, dtt.LogLockedError))
-        say(id, "error", codes[0] if codes else 0, *flags, error)
+        refusal = error.refusal if isinstance(error, dtt.RefusedError) else ""
+        say(id, "error", codes[0] if codes else 0, *flags, refusal, error)
     else:
         say(id, "ok", task.result())
 

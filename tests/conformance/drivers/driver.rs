@@ -489,7 +489,8 @@ fn main() -> Result<()> {
                     let code = failure.map_or(0, |it| it.kind().code());
                     let is_written = failure.is_some_and(Error::is_written);
                     let is_log_locked = failure.is_some_and(Error::is_log_locked);
-                    println!("{id} error {code} {is_written} {is_log_locked} {error}")
+                    let refusal = failure.and_then(Error::refusal).map_or("", |it| it.name());
+                    println!("{id} error {code} {is_written} {is_log_locked} {refusal} {error}")
                 }
                 Err(error) if error.is_cancelled() => println!("{id} canceled"),
                 Err(error) => println!("{id} error 0 false false {error}"),

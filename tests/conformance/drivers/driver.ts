@@ -316,8 +316,8 @@ for await (const line of createInterface({ input: process.stdin })) {
     (value) => say(id, 'ok', value),
     (error) => {
       if (signal.aborted && error === signal.reason) say(id, 'canceled');
-      else if (error instanceof DttError) say(id, 'error', codes[error.code] ?? 0, error.written, error.logLocked, error);
-      else say(id, 'error', 0, false, false, error);
+      else if (error instanceof DttError) say(id, 'error', codes[error.code] ?? 0, error.written, error.logLocked, error.refusal, error);
+      else say(id, 'error', 0, false, false, '', error);
     },
   );
 }

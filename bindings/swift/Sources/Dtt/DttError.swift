@@ -11,6 +11,12 @@ public protocol DttFailure: Error {
     var isWritten: Bool { get }
     /// Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that.
     var isLogLocked: Bool { get }
+    /// Why the call was refused, as a fixed name such as `removed` or `invitation_expired`. Later versions may have more names.
+    var refusal: String? { get }
+}
+
+extension DttFailure {
+    public var refusal: String? { nil }
 }
 
 /// A call of this library failed, for a reason that is no ``RequestFailure``.
@@ -36,6 +42,7 @@ public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible,
     public let failure: RequestFailure
     /// What went wrong. If the member refuses the request, the text has its reason.
     public let message: String
+    public let refusal: String?
 
     /// The number of ``failure``, the same in every language.
     public var code: Int { Int(failure.rawValue) }
@@ -75,7 +82,7 @@ private func readable(_ error: any Error) -> any Error {
     switch error as? RawError {
     case .Failed(let kind, let reason, let number, let isWritten, let isLogLocked):
         DttError(kind: kind, message: reason, code: Int(number), isWritten: isWritten, isLogLocked: isLogLocked)
-    case .NotAnswered(let failure, let reason): RequestError(failure: failure, message: reason)
+    case .NotAnswered(let failure, let reason, let refusal): RequestError(failure: failure, message: reason, refusal: refusal)
     case .Cancelled: CancellationError()
     // A panic, as the generated code reports it.
     case nil:

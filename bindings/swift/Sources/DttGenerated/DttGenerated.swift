@@ -1798,7 +1798,7 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func joinId(topic: TopicId, secret: Data, options: RawJoinOptions, cancel: RawCancel?) async throws  -> RawTopic
 
     /**
-     * Joins a private topic by a ticket.
+     * Joins a version 2 topic by a ticket.
      */
     func joinTicket(ticket: RawTicket, options: RawJoinOptions, cancel: RawCancel?) async throws  -> RawTopic
 
@@ -2043,7 +2043,7 @@ open func joinId(topic: TopicId, secret: Data, options: RawJoinOptions, cancel: 
 }
 
     /**
-     * Joins a private topic by a ticket.
+     * Joins a version 2 topic by a ticket.
      */
 open func joinTicket(ticket: RawTicket, options: RawJoinOptions, cancel: RawCancel?)async throws  -> RawTopic  {
     return
@@ -2946,7 +2946,7 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func accessAfter(version: UInt64, cancel: RawCancel?) async throws  -> AccessList
 
     /**
-     * Makes an invitation worthless.
+     * Revokes an invitation.
      */
     func cancelInvitation(invitation: RawTicket, cancel: RawCancel?) async throws
 
@@ -3265,7 +3265,7 @@ open func accessAfter(version: UInt64, cancel: RawCancel?)async throws  -> Acces
 }
 
     /**
-     * Makes an invitation worthless.
+     * Revokes an invitation.
      */
 open func cancelInvitation(invitation: RawTicket, cancel: RawCancel?)async throws   {
     return
@@ -4197,7 +4197,7 @@ public func FfiConverterTypeRawWatch_lower(_ value: RawWatch) -> UInt64 {
 /**
  * Derives the encryption seed of a topic's records for one minute, instead of the default rotation.
  *
- * On a private topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
+ * On a version 2 topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
  * records stand and who is let in.
  *
  * All members of a topic must derive the same seed. Several threads of the library may call it at once, once per
@@ -4210,7 +4210,7 @@ public protocol SecretRotation: AnyObject, Sendable {
      * Both the hash and the seed are secrets. If a rotation fails, its topic is closed.
      *
      * Joining first tries the rotation with a hash of zeros. If it fails, joining fails with the same reason. If a
-     * private topic is joined by its name, this first call gets the id that follows from the name alone.
+     * version 2 topic is joined by its name, this first call gets the id that follows from the name alone.
      */
     func derive(topic: TopicId, unixMinute: UInt64, secretHash: Data) throws  -> Data
 
@@ -4218,7 +4218,7 @@ public protocol SecretRotation: AnyObject, Sendable {
 /**
  * Derives the encryption seed of a topic's records for one minute, instead of the default rotation.
  *
- * On a private topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
+ * On a version 2 topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
  * records stand and who is let in.
  *
  * All members of a topic must derive the same seed. Several threads of the library may call it at once, once per
@@ -4282,7 +4282,7 @@ open class SecretRotationImpl: SecretRotation, @unchecked Sendable {
      * Both the hash and the seed are secrets. If a rotation fails, its topic is closed.
      *
      * Joining first tries the rotation with a hash of zeros. If it fails, joining fails with the same reason. If a
-     * private topic is joined by its name, this first call gets the id that follows from the name alone.
+     * version 2 topic is joined by its name, this first call gets the id that follows from the name alone.
      */
 open func derive(topic: TopicId, unixMinute: UInt64, secretHash: Data)throws  -> Data  {
     return try  FfiConverterData.lift(try rustCallWithError(FfiConverterTypeRotationError_lift) {
@@ -4685,7 +4685,7 @@ public func FfiConverterTypeAccessSources_lower(_ value: AccessSources) -> RustB
 public struct BootstrapConfig: Equatable, Hashable {
     /**
      * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-     * failed. Default: 5.
+     * failed. 0 stops publishing. Protocol version 2 ignores any other value. Default: 5.
      */
     public var maxBootstrapRecords: UInt32?
     /**
@@ -4703,8 +4703,8 @@ public struct BootstrapConfig: Equatable, Hashable {
      */
     public var joinConfirmationWaitTime: Millis?
     /**
-     * The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-     * `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
+     * The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+     * `maxRetryInterval` if that is less. Default: 2s. Limits: 1ms to 365d.
      */
     public var discoveryPollInterval: Millis?
     /**
@@ -4722,7 +4722,7 @@ public struct BootstrapConfig: Equatable, Hashable {
      */
     public var publishRecordOnStartup: Bool?
     /**
-     * Whether the first lookup starts one minute further back. Default: false.
+     * Whether the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false.
      */
     public var checkOlderRecordsFirstOnStartup: Bool?
 
@@ -4731,7 +4731,7 @@ public struct BootstrapConfig: Equatable, Hashable {
     public init(
         /**
          * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-         * failed. Default: 5.
+         * failed. 0 stops publishing. Protocol version 2 ignores any other value. Default: 5.
          */maxBootstrapRecords: UInt32? = nil,
         /**
          * Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
@@ -4745,8 +4745,8 @@ public struct BootstrapConfig: Equatable, Hashable {
          * How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
          */joinConfirmationWaitTime: Millis? = nil,
         /**
-         * The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-         * `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
+         * The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+         * `maxRetryInterval` if that is less. Default: 2s. Limits: 1ms to 365d.
          */discoveryPollInterval: Millis? = nil,
         /**
          * The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
@@ -4760,7 +4760,7 @@ public struct BootstrapConfig: Equatable, Hashable {
          * Whether a node publishes a record as soon as it joins. Default: true.
          */publishRecordOnStartup: Bool? = nil,
         /**
-         * Whether the first lookup starts one minute further back. Default: false.
+         * Whether the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false.
          */checkOlderRecordsFirstOnStartup: Bool? = nil) {
         self.maxBootstrapRecords = maxBootstrapRecords
         self.noPeersRetryInterval = noPeersRetryInterval
@@ -7419,7 +7419,7 @@ public func FfiConverterTypeTopicConfig_lower(_ value: TopicConfig) -> RustBuffe
 
 
 /**
- * A topic's id, as 64 hexadecimal digits. On a private topic it follows from the secret, and nobody can get in with it. On
+ * A topic's id, as 64 hexadecimal digits. On a version 2 topic it follows from the secret, and nobody can get in with it. On
  * a topic of protocol version 1 it follows from the name.
  */
 public struct TopicId: Equatable, Hashable, CustomStringConvertible {
@@ -8749,7 +8749,7 @@ public enum Event: Equatable, Hashable {
          */peer: NodeId
     )
     /**
-     * Messages of an author are missing here: this node lacked them, and no other member had them. Only private topics
+     * Messages of an author are missing here: this node lacked them, and no other member had them. Only version 2 topics
      * have this event.
      */
     case missed(
@@ -9466,7 +9466,10 @@ enum RawError: Swift.Error, Equatable, Hashable {
          */failure: RequestFailure,
         /**
          * The message.
-         */reason: String
+         */reason: String,
+        /**
+         * The name of a refusal's reason.
+         */refusal: String?
     )
     /**
      * It was cancelled.
@@ -9506,7 +9509,8 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
             )
         case 2: return .NotAnswered(
             failure: try FfiConverterTypeRequestFailure.read(from: &buf),
-            reason: try FfiConverterString.read(from: &buf)
+            reason: try FfiConverterString.read(from: &buf),
+            refusal: try FfiConverterOptionString.read(from: &buf)
             )
         case 3: return .Cancelled
 
@@ -9530,10 +9534,11 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
             FfiConverterBool.write(isLogLocked, into: &buf)
 
 
-        case let .NotAnswered(failure,reason):
+        case let .NotAnswered(failure,reason,refusal):
             writeInt(&buf, Int32(2))
             FfiConverterTypeRequestFailure.write(failure, into: &buf)
             FfiConverterString.write(reason, into: &buf)
+            FfiConverterOptionString.write(refusal, into: &buf)
 
 
         case .Cancelled:
@@ -11765,7 +11770,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawnode_join_id() != 59597) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_join_ticket() != 5034) {
+    if (uniffi_dtt_checksum_method_rawnode_join_ticket() != 41071) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_network_changed() != 6646) {
@@ -11813,7 +11818,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawrequests_stop() != 30420) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_secretrotation_derive() != 24467) {
+    if (uniffi_dtt_checksum_method_secretrotation_derive() != 51691) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawschedule_change() != 51618) {
@@ -11834,7 +11839,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_access_after() != 25324) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 24025) {
+    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 1136) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() != 53017) {

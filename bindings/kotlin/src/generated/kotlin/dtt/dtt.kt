@@ -1598,7 +1598,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawnode_join_id() and 0xFFFF) != 59597) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_join_ticket() and 0xFFFF) != 5034) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_join_ticket() and 0xFFFF) != 41071) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_network_changed() and 0xFFFF) != 6646) {
@@ -1646,7 +1646,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawrequests_stop() and 0xFFFF) != 30420) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_secretrotation_derive() and 0xFFFF) != 24467) {
+    if ((lib.uniffi_dtt_checksum_method_secretrotation_derive() and 0xFFFF) != 51691) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawschedule_change() and 0xFFFF) != 51618) {
@@ -1667,7 +1667,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_access_after() and 0xFFFF) != 25324) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 24025) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 1136) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() and 0xFFFF) != 53017) {
@@ -4315,7 +4315,7 @@ public interface RawNodeInterface {
     suspend fun `joinId`(`topic`: TopicId, `secret`: kotlin.ByteArray, `options`: RawJoinOptions, `cancel`: RawCancel?): RawTopic
 
     /**
-     * Joins a private topic by a ticket.
+     * Joins a version 2 topic by a ticket.
      */
     suspend fun `joinTicket`(`ticket`: RawTicket, `options`: RawJoinOptions, `cancel`: RawCancel?): RawTopic
 
@@ -4643,7 +4643,7 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
 
 
     /**
-     * Joins a private topic by a ticket.
+     * Joins a version 2 topic by a ticket.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -6292,7 +6292,7 @@ public interface RawTopicInterface {
     suspend fun `accessAfter`(`version`: kotlin.ULong, `cancel`: RawCancel?): AccessList
 
     /**
-     * Makes an invitation worthless.
+     * Revokes an invitation.
      */
     suspend fun `cancelInvitation`(`invitation`: RawTicket, `cancel`: RawCancel?)
 
@@ -6674,7 +6674,7 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Makes an invitation worthless.
+     * Revokes an invitation.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -8129,7 +8129,7 @@ public object FfiConverterTypeRawWatch: FfiConverter<RawWatch, Long> {
 /**
  * Derives the encryption seed of a topic's records for one minute, instead of the default rotation.
  *
- * On a private topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
+ * On a version 2 topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
  * records stand and who is let in.
  *
  * All members of a topic must derive the same seed. Several threads of the library may call it at once, once per
@@ -8142,7 +8142,7 @@ public interface SecretRotation {
      * Both the hash and the seed are secrets. If a rotation fails, its topic is closed.
      *
      * Joining first tries the rotation with a hash of zeros. If it fails, joining fails with the same reason. If a
-     * private topic is joined by its name, this first call gets the id that follows from the name alone.
+     * version 2 topic is joined by its name, this first call gets the id that follows from the name alone.
      */
     fun `derive`(`topic`: TopicId, `unixMinute`: kotlin.ULong, `secretHash`: kotlin.ByteArray): kotlin.ByteArray
 
@@ -8152,7 +8152,7 @@ public interface SecretRotation {
 /**
  * Derives the encryption seed of a topic's records for one minute, instead of the default rotation.
  *
- * On a private topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
+ * On a version 2 topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
  * records stand and who is let in.
  *
  * All members of a topic must derive the same seed. Several threads of the library may call it at once, once per
@@ -8265,7 +8265,7 @@ open class SecretRotationImpl: Disposable, AutoCloseable, SecretRotation
      * Both the hash and the seed are secrets. If a rotation fails, its topic is closed.
      *
      * Joining first tries the rotation with a hash of zeros. If it fails, joining fails with the same reason. If a
-     * private topic is joined by its name, this first call gets the id that follows from the name alone.
+     * version 2 topic is joined by its name, this first call gets the id that follows from the name alone.
      */
     @Throws(RotationException::class)override fun `derive`(`topic`: TopicId, `unixMinute`: kotlin.ULong, `secretHash`: kotlin.ByteArray): kotlin.ByteArray {
             return FfiConverterByteArray.lift(
@@ -8568,7 +8568,7 @@ public object FfiConverterTypeAccessSources: FfiConverterRustBuffer<AccessSource
 data class BootstrapConfig (
     /**
      * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-     * failed. Default: 5.
+     * failed. 0 stops publishing. Protocol version 2 ignores any other value. Default: 5.
      */
     val `maxBootstrapRecords`: kotlin.UInt? = null
     ,
@@ -8590,8 +8590,8 @@ data class BootstrapConfig (
     val `joinConfirmationWaitTime`: Millis? = null
     ,
     /**
-     * The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-     * `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
+     * The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+     * `maxRetryInterval` if that is less. Default: 2s. Limits: 1ms to 365d.
      */
     val `discoveryPollInterval`: Millis? = null
     ,
@@ -8613,7 +8613,7 @@ data class BootstrapConfig (
     val `publishRecordOnStartup`: kotlin.Boolean? = null
     ,
     /**
-     * Whether the first lookup starts one minute further back. Default: false.
+     * Whether the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false.
      */
     val `checkOlderRecordsFirstOnStartup`: kotlin.Boolean? = null
 
@@ -10948,7 +10948,7 @@ public object FfiConverterTypeTopicConfig: FfiConverterRustBuffer<TopicConfig> {
 
 
 /**
- * A topic's id, as 64 hexadecimal digits. On a private topic it follows from the secret, and nobody can get in with it. On
+ * A topic's id, as 64 hexadecimal digits. On a version 2 topic it follows from the secret, and nobody can get in with it. On
  * a topic of protocol version 1 it follows from the name.
  */
 data class TopicId (
@@ -11971,7 +11971,7 @@ sealed class Event {
     }
 
     /**
-     * Messages of an author are missing here: this node lacked them, and no other member had them. Only private topics
+     * Messages of an author are missing here: this node lacked them, and no other member had them. Only version 2 topics
      * have this event.
      */
     data class Missed(
@@ -12655,10 +12655,15 @@ sealed class RawException: kotlin.Exception() {
         /**
          * The message.
          */
-        val `reason`: kotlin.String
+        val `reason`: kotlin.String,
+
+        /**
+         * The name of a refusal's reason.
+         */
+        val `refusal`: kotlin.String?
         ) : RawException() {
         override val message
-            get() = "failure=${ `failure` }, reason=${ `reason` }"
+            get() = "failure=${ `failure` }, reason=${ `reason` }, refusal=${ `refusal` }"
     }
 
     /**
@@ -12699,6 +12704,7 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
             2 -> RawException.NotAnswered(
                 FfiConverterTypeRequestFailure.read(buf),
                 FfiConverterString.read(buf),
+                FfiConverterOptionalString.read(buf),
                 )
             3 -> RawException.Cancelled()
             else -> throw RuntimeException("invalid error enum value, something is very wrong!!")
@@ -12721,6 +12727,7 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 4UL
                 + FfiConverterTypeRequestFailure.allocationSize(value.`failure`)
                 + FfiConverterString.allocationSize(value.`reason`)
+                + FfiConverterOptionalString.allocationSize(value.`refusal`)
             )
             is RawException.Cancelled -> (
                 // Add the size for the Int that specifies the variant plus the size needed for all fields
@@ -12744,6 +12751,7 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 buf.putInt(2)
                 FfiConverterTypeRequestFailure.write(value.`failure`, buf)
                 FfiConverterString.write(value.`reason`, buf)
+                FfiConverterOptionalString.write(value.`refusal`, buf)
                 Unit
             }
             is RawException.Cancelled -> {

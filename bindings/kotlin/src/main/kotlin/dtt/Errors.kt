@@ -10,6 +10,9 @@ public abstract class DttFailure internal constructor(message: String) : Excepti
 
     /** Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that. */
     public open val isLogLocked: Boolean get() = false
+
+    /** Why the call was refused, as a fixed name such as `removed` or `invitation_expired`. Later versions may have more names. */
+    public open val refusal: String? get() = null
 }
 
 /**
@@ -66,6 +69,6 @@ internal fun loneSurrogate(argument: String): DttException =
 
 internal fun readable(error: RawException): Exception = when (error) {
     is RawException.Failed -> DttException(error.kind, error.reason, error.number.toInt(), error.isWritten, error.isLogLocked)
-    is RawException.NotAnswered -> RequestException(error.failure, error.reason)
+    is RawException.NotAnswered -> RequestException(error.failure, error.reason, error.refusal)
     is RawException.Cancelled -> java.util.concurrent.CancellationException("the call was cancelled")
 }

@@ -44,7 +44,13 @@ public class HandlerBusyException : RuntimeException("the handler is busy")
  *
  * @property failure why
  */
-public class RequestException(public val failure: RequestFailure, message: String) : DttFailure(message) {
+public class RequestException internal constructor(
+    public val failure: RequestFailure,
+    message: String,
+    override val refusal: String?,
+) : DttFailure(message) {
+    public constructor(failure: RequestFailure, message: String) : this(failure, message, null)
+
     /** The number of [failure], the same in every language. */
     override val code: Int get() = failure.value.toInt()
 

@@ -62,7 +62,7 @@ class ErrorTest {
     @Test
     fun `one type catches every error, and neither of the two catches the other`() {
         val failed = RawException.Failed(ErrorKind.BIND, "disk", 109u, isWritten = false, isLogLocked = false)
-        val errors = listOf(failed, RawException.NotAnswered(RequestFailure.REFUSED, "no"))
+        val errors = listOf(failed, RawException.NotAnswered(RequestFailure.REFUSED, "no", null))
         val (disk, refused) = errors.map { readable(it) as DttFailure }
         assertEquals(listOf(109, 10), listOf(disk.code, refused.code))
         assertEquals(false to false, (disk is RequestException) to (refused is DttException))
