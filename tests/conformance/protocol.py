@@ -83,9 +83,10 @@ class Call:
 class Driver:
     """A running driver."""
 
-    def __init__(self, process: asyncio.subprocess.Process) -> None:
+    def __init__(self, process: asyncio.subprocess.Process, command: list[str]) -> None:
         assert process.stdin and process.stdout
         self._input, self._output = process.stdin, process.stdout
+        self.command = command
         self.pid = process.pid
         self._ids = itertools.count(1)
         #: What has not ended, by id.
@@ -117,6 +118,9 @@ class Driver:
     async def listen(self) -> None:
         """Dispatches the driver's lines until it has ended."""
         async for line in self._output:
+            if not line.endswith(b"\n"):
+                # The process has ended in the middle of this line.
+                return
             id, kind, *words = line.decode().removesuffix("\n").split(" ")
             if id != "0":
                 self._reply(self.commands[int(id)], kind, words)

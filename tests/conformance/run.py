@@ -13,6 +13,7 @@ import time
 import traceback
 from pathlib import Path
 
+from endings import ENDINGS
 from protocol import Driver
 from scenarios import SCENARIOS, Refused, Scenario, World
 
@@ -70,7 +71,7 @@ async def run(scenarios: list[Scenario], command: list[str], is_page: bool) -> b
     process = await asyncio.create_subprocess_exec(
         *command, stdin=pipe, stdout=pipe, stderr=pipe, limit=1 << 24, restore_signals=False
     )
-    driver = Driver(process)
+    driver = Driver(process, command)
     relaying = asyncio.create_task(relay(process))
     listening = asyncio.create_task(driver.listen())
     try:
@@ -98,7 +99,7 @@ def main() -> int:
     parser.add_argument("--list", action="store_true", help="print their names")
     parser.add_argument("driver", nargs=argparse.REMAINDER, help="the driver's command")
     options = parser.parse_args()
-    scenarios = [scenario for scenario in SCENARIOS if options.only in scenario.__name__]
+    scenarios = [scenario for scenario in SCENARIOS + ENDINGS if options.only in scenario.__name__]
     if options.list:
         print(*(scenario.__name__ for scenario in scenarios), sep="\n")
         return 0

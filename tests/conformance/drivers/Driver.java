@@ -34,11 +34,22 @@ public final class Driver {
 
     public static void main(String[] arguments) throws Exception {
         Driver driver = new Driver();
-        var threads = Executors.newCachedThreadPool();
+        var threads = Executors.newCachedThreadPool(task -> {
+            Thread thread = new Thread(task);
+            thread.setDaemon(true);
+            return thread;
+        });
         Map<String, CompletableFuture<Void>> cancellations = new HashMap<>();
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, UTF_8));
         for (String line; (line = lines.readLine()) != null; ) {
             String[] words = line.split(" ", -1);
+            if (words[1].equals("end")) {
+                say(words[0], "ok");
+                if (words[2].equals("return")) return;
+                if (words[2].equals("exit")) System.exit(0);
+                // The JVM handles SIGTERM.
+                continue;
+            }
             CompletableFuture<Void> canceled = cancellations.computeIfAbsent(words[0], id -> new CompletableFuture<>());
             if (words[1].equals("cancel")) canceled.complete(null);
             else threads.execute(() -> driver.run(words[0], words[1], Arrays.copyOfRange(words, 2, words.length), canceled));

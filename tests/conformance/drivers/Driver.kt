@@ -9,6 +9,7 @@ import java.time.Instant
 import java.util.HexFormat
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.atomic.AtomicInteger
+import kotlin.system.exitProcess
 import kotlin.time.Duration.Companion.milliseconds
 
 private val nodes = ConcurrentHashMap<String, Node>()
@@ -233,6 +234,15 @@ fun main() {
             if (verb == "cancel") {
                 jobs.getValue(id).cancel()
                 continue
+            }
+            if (verb == "end") {
+                say(id, "ok")
+                when (words[2]) {
+                    "return" -> return
+                    "exit" -> exitProcess(0)
+                    // The JVM handles SIGTERM.
+                    else -> continue
+                }
             }
             val job = scope.async { say(id, "ok", execute(testnet, id, verb, words.drop(2))) }
             jobs[id] = job

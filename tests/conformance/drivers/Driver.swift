@@ -261,6 +261,24 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     return ""
 }
 
+/// Returns if main should return.
+func endProcess(_ id: String, _ how: String) async {
+    let (signals, caught) = AsyncStream<Void>.makeStream()
+    signal(SIGTERM, SIG_IGN)
+    let source = DispatchSource.makeSignalSource(signal: SIGTERM)
+    source.setEventHandler { caught.finish() }
+    await withCheckedContinuation { registered in
+        source.setRegistrationHandler { registered.resume() }
+        source.resume()
+    }
+    say("\(id) ok")
+    if how == "exit" { exit(0) }
+    if how == "signal" {
+        for await _ in signals {}
+    }
+    source.cancel()
+}
+
 @main struct Driver {
     static func main() async throws {
         let testnet = try await Testnet(nodes: 2)
@@ -278,6 +296,7 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
                 tasks[id]!.cancel()
                 continue
             }
+            if verb == "end" { return await endProcess(id, words[2]) }
             tasks[id] = Task.detached {
                 do {
                     say("\(id) ok \(try await execute(testnet, id, verb, Array(words.dropFirst(2))))")

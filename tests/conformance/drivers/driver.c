@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -787,6 +788,18 @@ static command_t *parse(char *line) {
     return command;
 }
 
+static atomic_int caught_signal;
+
+static void on_signal(int number) { caught_signal = number; }
+
+// Returns if main should return.
+static void end_process(const command_t *command) {
+    signal(SIGTERM, on_signal);
+    say("%s ok", command->id);
+    if (strcmp(command->words[0], "exit") == 0) exit(0);
+    while (strcmp(command->words[0], "signal") == 0 && !caught_signal) usleep(1000);
+}
+
 int main(void) {
     if (dtt_testnet_new(2, &testnet, NULL) != DTT_OK) fail("no", "testnet");
     char *line = NULL;
@@ -795,6 +808,10 @@ int main(void) {
         if (is(command, "cancel")) {
             raise_flag(&((command_t *)get(COMMAND, command->id))->is_canceled);
             continue;
+        }
+        if (is(command, "end")) {
+            end_process(command);
+            return 0;
         }
         put(COMMAND, command->id, command);
         pthread_mutex_lock(&lock);

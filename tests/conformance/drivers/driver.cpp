@@ -4,6 +4,9 @@
 
 #include <atomic>
 #include <condition_variable>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
 #include <future>
 #include <iostream>
 #include <map>
@@ -68,7 +71,10 @@ void say(const First &first, const Rest &...rest) {
     std::ostringstream line;
     ((line << first) << ... << (" " + (std::ostringstream() << rest).str())) << '\n';
     const std::lock_guard<std::mutex> held(output);
-    std::cout << line.str() << std::flush;
+    // An exit flushes std::cout without a lock.
+    const std::string text = line.str();
+    std::fwrite(text.data(), 1, text.size(), stdout);
+    std::fflush(stdout);
 }
 
 std::string hex(dtt::bytes_view data) {
@@ -398,20 +404,42 @@ private:
     std::atomic<unsigned> calls_{0};
 };
 
+struct session {
+    // A call's callback may still run after the call is freed, so these outlive the nodes.
+    std::map<std::string, wakeup> wakeups;
+    driver commands;
+    std::vector<std::future<void>> running;
+};
+
+std::atomic<int> caught_signal{0};
+
+// Returns if main should return.
+void end_process(const std::string &id, const std::string &how) {
+    std::signal(SIGTERM, [](int number) { caught_signal = number; });
+    say(id, "ok");
+    if (how == "exit") std::exit(0);
+    while (how == "signal" && !caught_signal) std::this_thread::sleep_for(1ms);
+}
+
 } // namespace
 
 int main() {
     std::ios::sync_with_stdio(false);
     std::cin.tie(nullptr);
-    // A call's callback may still run after the call is freed, so these outlive the nodes.
-    std::map<std::string, wakeup> wakeups;
-    driver commands;
-    std::vector<std::future<void>> running;
+    auto state = std::make_unique<session>();
+    auto &commands = state->commands;
+    auto &running = state->running;
     for (std::string line; std::getline(std::cin, line);) {
         words_t words;
         std::istringstream parts(line + ' ');
         for (std::string word; std::getline(parts, word, ' ');) words.push_back(word);
-        wakeup &woken = wakeups[words[0]];
+        if (words[1] == "end") {
+            end_process(words[0], words[2]);
+            // The other threads go on using it.
+            static_cast<void>(state.release());
+            return 0;
+        }
+        wakeup &woken = state->wakeups[words[0]];
         if (words[1] == "cancel") {
             woken.ring(true);
             continue;

@@ -264,7 +264,7 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 	case "is_closed":
 		_, err := get[*dtt.Node](words[0]).Addresses()
 		return strconv.FormatBool(errors.Is(err, dtt.ErrClosed)), nil
-	case "testnet", "drain", "serve":
+	case "testnet", "drain", "serve", "end":
 		return "impossible", nil
 	case "observe":
 		for event, err := range get[queue](words[0])(ctx) {

@@ -6,6 +6,7 @@ import asyncio
 import functools
 import itertools
 import logging
+import signal
 import sys
 from datetime import datetime, timezone
 
@@ -324,6 +325,17 @@ def ended(id: str, task: asyncio.Task[object]) -> None:
         say(id, "ok", task.result())
 
 
+async def end_process(id: str, how: str) -> None:
+    """Returns if main should return."""
+    terminated = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
+    say(id, "ok")
+    if how == "exit":
+        sys.exit(0)
+    if how == "signal":
+        await terminated.wait()
+
+
 async def main() -> None:
     # Responses that are too large are logged as warnings.
     logging.getLogger("dtt").setLevel(logging.ERROR)
@@ -335,6 +347,9 @@ async def main() -> None:
             id, *words = line.decode().removesuffix("\n").split(" ")
             if words == ["cancel"]:
                 tasks[id].cancel()
+            elif words[0] == "end":
+                await end_process(id, words[1])
+                return
             else:
                 tasks[id] = asyncio.create_task(execute(testnet, id, words))
                 tasks[id].add_done_callback(functools.partial(ended, id))

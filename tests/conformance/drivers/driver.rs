@@ -247,6 +247,7 @@ impl Driver {
             }
             ["dial", name, node] => topic(name).join_peers([self.nodes.get(node).addr()]).await?,
             ["is_closed", node] => return Ok(self.nodes.get(node).is_closed().to_string()),
+            ["end", _] => return Ok("impossible".to_owned()),
             ["testnet", port] => drop(Testnet::with_port(2, port.parse()?)?),
             ["observe", name] => {
                 let queue = self.queues.get(name);

@@ -292,6 +292,12 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       const { member, content } = await topic.requestAny(bytes(first), { timeout: Number(second), signal });
       return `${member},${hex(content)}`;
     }
+    case 'end':
+      // A call in flight keeps the process running.
+      if (name === 'return') return 'impossible';
+      if (name === 'exit') setImmediate(() => process.exit(0));
+      else process.on('SIGTERM', () => process.exit(0));
+      return;
     case 'busy':
       return calls[Number(name)].resume(new HandlerBusyError());
     case 'answer':
