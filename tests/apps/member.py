@@ -44,6 +44,15 @@ class Member:
     async def invite(self, name: str) -> str:
         return LINK_PREFIX + str(await self.topic.invite("writer", name=name))
 
+    async def ticket(self, _: str) -> str:
+        return str(self.topic.ticket(addresses=True))
+
+    async def await_alone(self, _: str) -> None:
+        """Waits until the list has no other member."""
+        access = self.topic.access()
+        while len(access.members) > 1:
+            access = await self.topic.access_after(access.version)
+
     async def remove(self, name: str) -> None:
         access = self.topic.access()
         (key,) = (key for key in access.members if access.names.get(key) == name)

@@ -1,3 +1,4 @@
+import Dtt
 import SwiftUI
 import TeamModel
 
@@ -5,6 +6,9 @@ import TeamModel
 struct TeamView: View {
     @ObservedObject private var store = Store.shared
     @State private var offeredLink: String?
+    @State private var asksToStartOver = false
+    /// The lines that are on the screen.
+    @State private var shownLines: Set<UInt64> = []
 
     private var state: TeamState { store.team.state }
 
@@ -27,32 +31,49 @@ struct TeamView: View {
             ProgressView()
         case .noTeam:
             Form {
+                Text(state.status)
                 InputRow(prompt: "Your name", label: "Create a team") { team, name in try await team.create(myName: name) }
                 InputRow(prompt: "Link", label: "Join") { team, link in try await team.accept(link: link) }
             }
         case .member:
             messages.toolbar { NavigationLink("Members") { MembersView() } }
-        case .removed:
+        case .joining, .removed, .failed:
             Form {
-                Text("You were removed from the team.")
-                Button("Start over") { store.act { try await $0.startOver() } }
+                Text(state.status)
+                if state.phase == .failed { Button("Try again") { store.act { try await $0.open() } } }
+                Button("Start over") { asksToStartOver = true }
+            }
+            .alert("Delete this team and its messages from this phone?", isPresented: $asksToStartOver) {
+                Button("Delete", role: .destructive) { store.act { try await $0.startOver() } }
             }
         }
     }
 
     private var messages: some View {
         VStack {
-            if let problem = state.problem { Text(problem).foregroundStyle(.red) }
+            Text(state.status).font(.footnote)
+            if state.hasGaps { Text("Some messages could not be received").foregroundStyle(.red) }
             ScrollViewReader { scroller in
                 List {
                     if state.hasOlder { Button("Earlier messages") { store.act { try await $0.loadOlder() } } }
-                    ForEach(state.lines) { line in Text(verbatim: "\(state.name(of: line.author)): \(line.text)") }
+                    ForEach(state.lines) { line in row(line) }
                 }
                 .onAppear { scrollToEnd(scroller) }
-                .onChange(of: state.lines.last) { _ in scrollToEnd(scroller) }
+                .onChange(of: state.lines.last) { [before = state.lines.last] _ in
+                    // A user who reads earlier messages stays there.
+                    if let before, !shownLines.contains(before.id) { return }
+                    scrollToEnd(scroller)
+                }
             }
             InputRow(prompt: "Message", label: "Send") { team, text in try await team.send(text) }.padding()
         }
+    }
+
+    private func row(_ line: Line) -> some View {
+        let note = state.isUnconfirmed(line) ? " (not delivered yet)" : ""
+        return Text(verbatim: "\(state.name(of: line.author)): \(line.text)\(note)")
+            .onAppear { shownLines.insert(line.id) }
+            .onDisappear { shownLines.remove(line.id) }
     }
 
     private func scrollToEnd(_ scroller: ScrollViewProxy) {
@@ -63,7 +84,6 @@ struct TeamView: View {
 /// The members, invitations, and the shared setting.
 struct MembersView: View {
     @ObservedObject private var store = Store.shared
-    @State private var link: String?
     @State private var leaving: Teammate?
 
     var body: some View {
@@ -78,13 +98,73 @@ struct MembersView: View {
                     }
                 }
             }
-            if store.team.state.isAdmin {
-                InputRow(prompt: "The new member's name", label: "Invite") { team, name in link = try await team.invite(name: name) }
-                if let link { ShareLink("Send the invitation", item: link) }
-            }
+            if store.team.state.isAdmin { InvitationsSection() }
+            LeaveButton()
         }
         .alert("Remove this member for good?", isPresented: isPresent($leaving), presenting: leaving) { member in
             Button("Remove \(member.name)", role: .destructive) { store.act { try await $0.remove(member.id) } }
+        }
+    }
+}
+
+private struct InvitationsSection: View {
+    @State private var link: String?
+    @State private var invitations: [OpenInvitation] = []
+
+    var body: some View {
+        Section("Invitations") {
+            InputRow(prompt: "The new member's name", label: "Invite") { team, name in
+                link = nil
+                link = try await team.invite(name: name)
+                invitations = try await team.invitations()
+            }
+            .onAppear { Store.shared.act { invitations = try await $0.invitations() } }
+            if let link {
+                ShareLink("Send the invitation", item: link)
+                Text("Come back afterward: your guest can join only while this app is open.").font(.footnote)
+            }
+            ForEach(invitations, id: \.handle) { invitation in
+                Button("Withdraw the invitation of \(invitation.name ?? invitation.handle)", role: .destructive) { withdraw(invitation) }
+            }
+        }
+    }
+
+    private func withdraw(_ invitation: OpenInvitation) {
+        link = nil
+        Store.shared.act { team in
+            try await team.cancel(invitation)
+            invitations = try await team.invitations()
+        }
+    }
+}
+
+private struct LeaveButton: View {
+    @Environment(\.dismiss) private var dismiss
+    @State private var asks = false
+    @State private var failure: String?
+
+    var body: some View {
+        Button("Leave the team", role: .destructive) { asks = true }
+            .alert("Leave the team, and delete its messages from this phone?", isPresented: $asks) {
+                Button("Leave", role: .destructive) { leave(tellsOwner: true) }
+            } message: {
+                if Store.shared.team.state.isOwner { Text("You own it, so nobody can join or be removed afterward.") }
+            }
+            .alert("The owner could not be told. Leave anyway?", isPresented: isPresent($failure)) {
+                Button("Leave", role: .destructive) { leave(tellsOwner: false) }
+            } message: {
+                Text(failure ?? "")
+            }
+    }
+
+    private func leave(tellsOwner: Bool) {
+        Store.shared.act { team in
+            do {
+                try await team.leave(tellsOwner: tellsOwner)
+                dismiss()
+            } catch where tellsOwner {
+                failure = error.localizedDescription
+            }
         }
     }
 }

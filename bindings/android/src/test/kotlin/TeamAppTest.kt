@@ -45,6 +45,9 @@ class TeamAppTest {
         Pia.does("create 1")
         val link = Intent(Intent.ACTION_VIEW, Uri.parse(Pia.does("invite Ada")))
         val activity = Robolectric.buildActivity(TeamActivity::class.java, link).setup()
+        val beforeRotation = ShadowAlertDialog.getLatestAlertDialog()
+        activity.recreate()
+        assertTrue("the dialog is shown again", ShadowAlertDialog.getLatestAlertDialog() !== beforeRotation)
         val screen = activity.get().window.decorView
         eventually("a link alone joins nothing") { app.team.state.value.phase == Phase.NO_TEAM }
         ShadowAlertDialog.getLatestAlertDialog().getButton(AlertDialog.BUTTON_POSITIVE).performClick()
@@ -55,7 +58,7 @@ class TeamAppTest {
         screen.all().filterIsInstance<EditText>().single().setText("hello")
         screen.all().filterIsInstance<Button>().single { it.text == "Send" }.performClick()
         assertEquals("Ada", Pia.does("await_message hello"))
-        eventually("the own message is shown") { lines.count == 2 }
+        eventually("the own message is confirmed") { lines.count == 2 && lines.getItem(1) == "Ada: hello" }
 
         activity.pause().stop()
         eventually("the lines are marked as seen") { File(app.noBackupFilesDir, "team/seen").exists() }

@@ -1,6 +1,7 @@
 package org.example.team
 
 import dtt.DttFailure
+import dtt.Event
 import dtt.Node
 import dtt.Ticket
 import java.io.File
@@ -115,14 +116,86 @@ class TeamTest : SmokeTest() {
     }
 
     @Test
+    fun aGuestKeepsItsInvitationUntilTheOwnerIsBack() = scenario {
+        var ownersNode: Node? = null
+        val ownersVault = KeystoreVault(File(folders.root, "owner.identity"), ::wrappingKey)
+        val owner = Team(File(folders.root, "owner"), ownersVault, testConfig) { ownersNode = it }
+        owner.create("Ada")
+        val withdrawn = owner.invite("Eve")
+        owner.cancel(owner.invitations().single())
+        var guest = launchApp()
+        guest.accept(withdrawn)
+        assertEquals(Phase.NO_TEAM to "This invitation was canceled", guest.state.value.run { phase to status })
+
+        val link = owner.invite("Bob")
+        ownersNode!!.suspend()
+        guest.isVisible = true
+        val givenUp = async { guest.accept(link) }
+        guest.state.first { it.phase == Phase.JOINING }
+        guest.startOver()
+        givenUp.await()
+        // A hidden app tries only once.
+        guest.isVisible = false
+        guest.accept(link)
+        assertEquals(Phase.JOINING to owner.state.value.me, guest.state.value.run { phase to awaitedOwner })
+
+        guest = launchApp()
+        guest.isVisible = true
+        val opening = async { guest.open() }
+        guest.state.first { it.phase == Phase.JOINING }
+        owner.isVisible = true
+        owner.open()
+        opening.await()
+        assertEquals(Phase.MEMBER, guest.state.value.phase)
+        owner.close()
+        guest.state.first { !it.isConnected }
+        guest.leave(tellsOwner = false)
+        assertEquals(Phase.NO_TEAM, guest.state.value.phase)
+    }
+
+    @Test
+    fun aMessageOfAnEarlierRunIsConfirmedWhenAMemberHasIt() = scenario {
+        var team = launchApp()
+        team.create("Ada")
+        team.send("anybody there?")
+        team = launchApp()
+        team.open()
+        val alone = team.state.value
+        assertTrue(alone.isUnconfirmed(alone.lines.single()) && !alone.isConnected)
+        Pia.does("accept ${team.invite("Pia")}")
+        val state = team.state.first { it.isConnected && !it.isUnconfirmed(it.lines.single()) }
+        assertFalse(state.hasGaps)
+        assertTrue(state.withNewer(Event.Lagged(null)).hasGaps)
+        assertTrue(state.withOlder(listOf(Event.Missed(state.me!!, 1uL, 1uL))).hasGaps)
+    }
+
+    @Test
+    fun aMemberLeavesAndAnUnreadableLogCanBeGivenUp() = scenario {
+        Pia.does("create 0")
+        val team = launchApp()
+        team.accept(Pia.does("invite Ada"))
+        team.leave()
+        Pia.does("await_alone")
+        team.create("Ada")
+        team.close()
+        File(folders.root, "team/team.log").writeText("no log".repeat(1000))
+        assertFails<DttFailure> { team.open() }
+        assertEquals(Phase.FAILED, team.state.value.phase)
+        team.startOver()
+        team.create("Ada")
+        assertEquals(Phase.MEMBER, team.state.value.phase)
+    }
+
+    @Test
     fun aBadLinkChangesNothing() = scenario {
         Pia.does("create 0")
         val team = launchApp()
-        for (link in listOf("", "https://example.org", Team.LINK_PREFIX + "dtt", Team.LINK_PREFIX + Ticket.create().text)) {
+        for (link in listOf("", "https://example.org", Team.LINK_PREFIX + "dtt")) {
             assertFails<DttFailure> { team.accept(link) }
             team.open()
             assertEquals(Phase.NO_TEAM, team.state.value.phase)
         }
+        for (ticket in listOf(Ticket.create().text, Pia.does("ticket"))) assertFails<IllegalArgumentException> { team.accept(ticket) }
         team.accept(Pia.does("invite Ada"))
         val stored = vault.read()
         assertFails<IllegalStateException> { team.accept(Pia.does("invite Eve")) }
@@ -130,7 +203,7 @@ class TeamTest : SmokeTest() {
     }
 
     @Test
-    fun aRefreshReportsEachUnseenMessageOfOthersOnce() = scenario {
+    fun aRefreshCountsTheUnreadMessagesOfOthersIfOneIsNew() = scenario {
         Pia.does("create 1")
         var team = launchApp()
         team.accept(Pia.does("invite Ada"))
@@ -147,7 +220,7 @@ class TeamTest : SmokeTest() {
         team.open()
         assertTrue(followed.last().isSuspended)
         Pia.does("say three")
-        assertEquals(News(1, "Pia", "three"), team.refresh(PATIENCE))
+        assertEquals(News(3, "Pia", "three"), team.refresh(PATIENCE))
         assertTrue(followed.last().isSuspended)
     }
 

@@ -12,6 +12,13 @@ public struct TeamError: LocalizedError {
     public nonisolated static let linkPrefix = "dttteam://join#"
     nonisolated static let pageSize = 50
     private static let titleKey = "settings/title"
+    private static let retryDelay = Duration.seconds(2)
+    private static let invitationProblems = [
+        "invitation_used": "Somebody else has used this invitation",
+        "invitation_canceled": "This invitation was canceled",
+        "invitation_expired": "This invitation has expired",
+        "invitation_unknown": "The team's owner does not know this invitation",
+    ]
 
     private struct Session {
         let node: Node
@@ -34,6 +41,10 @@ public struct TeamError: LocalizedError {
     private var session: Session?
     /// The last change of the session that was asked for.
     private var change: Task<Void, any Error>?
+    /// The last try of an invitation.
+    private var admission: Task<Void, any Error>?
+    /// Counts the waits for the team's owner that were stopped.
+    private var stoppedWaits = 0
 
     /// - Parameters:
     ///   - folder: For the log. It is excluded from backups: a restored log would be older than what this key has published.
@@ -45,33 +56,57 @@ public struct TeamError: LocalizedError {
         self.followLifecycle = followLifecycle
     }
 
-    /// Opens the stored team, if there is one, for the screen.
+    /// Opens the stored team, if there is one, for the screen. A guest goes on asking the team's owner while the app is visible.
     public func open() async throws {
-        try await inTurn { [self] in
-            try await restore()
-            // A refresh may have left the node suspended.
-            if isVisible { try await session?.node.resume() }
-            follow()
+        stopWaiting()
+        let stoppedBefore = stoppedWaits
+        while true {
+            try await inTurn { [self] in
+                guard stoppedWaits == stoppedBefore else { return }
+                try await restore()
+                // A refresh may have left the node suspended.
+                if isVisible { try await session?.node.resume() }
+                follow()
+            }
+            guard state.phase == .joining, isVisible, stoppedWaits == stoppedBefore else { return }
+            try await Task.sleep(for: Self.retryDelay)
         }
     }
 
     /// Creates a team that this phone owns.
     public func create(myName: String) async throws {
-        try await enter(
-            ticket: { node in try Ticket.managed(owner: node.id) },
-            prepare: { node, topic in try await topic.grant([node.id], role: .admin, name: myName) })
+        try await inTurn { [self] in
+            let key = try newIdentity(invitation: nil)
+            let me = try NodeId(secretKey: key)
+            try await connect(key: key, ticket: Ticket.managed(owner: me)) { [vault] topic in
+                try await topic.grant([me], role: .admin, name: myName)
+                try vault.write(Identity(key: key, ticket: topic.ticket()).encoded)
+            }
+            follow()
+        }
     }
 
-    /// Joins with a link from ``invite(name:)``, or with a bare invitation. The team's owner has to be online.
+    /// Joins with a link from ``invite(name:)``, or with a bare invitation. Sending the link has probably hidden the owner's app. So this
+    /// phone keeps the invitation, and ``open()`` and ``refresh(within:)`` try it until the owner answers.
     public func accept(link: String) async throws {
         let text = link.trimmingCharacters(in: .whitespacesAndNewlines).trimmingPrefix(Self.linkPrefix)
         let invitation = try Ticket(String(text))
-        try await enter(ticket: { _ in invitation }, prepare: { _, _ in })
+        guard invitation.isInvitation else { throw TeamError(errorDescription: "This is a ticket, which admits nobody. Ask for an invitation.") }
+        try await inTurn { [self] in _ = try newIdentity(invitation: invitation) }
+        try await open()
     }
 
     /// A link that admits one person under this name. It is a secret until it is used.
     public func invite(name: String) async throws -> String {
         try await Self.linkPrefix + topic.invite(.writer, name: name).text
+    }
+
+    public func invitations() async throws -> [OpenInvitation] {
+        try await topic.invitations()
+    }
+
+    public func cancel(_ invitation: OpenInvitation) async throws {
+        try await topic.cancelInvitation(handle: invitation.handle)
     }
 
     public func remove(_ member: NodeId) async throws {
@@ -96,18 +131,16 @@ public struct TeamError: LocalizedError {
 
     /// Notes that the user has seen the present lines. Call it when the screen is hidden.
     public func markSeen() throws {
-        if let last = state.lines.last { try saveSeen(last.id) }
+        if let last = state.lines.last { try seen.save(last.id) }
     }
 
-    /// For a background task: sends and fetches messages, and returns those that the user has neither seen nor been notified of.
+    /// For a background task: sends and fetches messages. Returns the unread ones, unless the user was notified of them all.
     public func refresh(within limit: Duration = .seconds(20)) async throws -> News? {
         try await inTurn { [self] in try await restore() }
         guard let session, !isVisible else { return nil }
         let fetched: Result<News?, any Error>
         do {
             _ = try await session.node.sync(within: limit)
-            // A suspended node has released its log, and `sync` leaves the node as it found it.
-            try await session.node.resume()
             fetched = .success(isVisible || state.phase != .member ? nil : try await takeNews(session))
         } catch {
             fetched = .failure(error)
@@ -121,17 +154,26 @@ public struct TeamError: LocalizedError {
         return try fetched.get()
     }
 
-    /// After a removal: deletes the messages. The next team gets a new key, since a removed key can never be admitted again.
-    public func startOver() async throws {
+    /// Leaves the team for good, and deletes its messages. This fails if the owner cannot be told. Without `tellsOwner` it works offline,
+    /// and the others still list this phone. If the owner leaves, nobody can change the members anymore.
+    public func leave(tellsOwner: Bool = true) async throws {
         try await inTurn { [self] in
-            guard state.phase == .removed else { throw TeamError(errorDescription: "This phone is still a member.") }
-            try await endSession()
-            try FileManager.default.removeItem(at: folder)
-            state = TeamState(.noTeam)
+            if tellsOwner, !state.isOwner, let me = state.me { try await topic.remove(me) }
+            try await erase()
+        }
+    }
+
+    /// Gives up an invitation, or a team that has removed this phone or cannot be opened.
+    public func startOver() async throws {
+        stopWaiting()
+        try await inTurn { [self] in
+            guard [.joining, .removed, .failed].contains(state.phase) else { throw TeamError(errorDescription: "There is nothing to give up.") }
+            try await erase()
         }
     }
 
     public func close() async throws {
+        stopWaiting()
         try await inTurn { [self] in try await endSession() }
     }
 
@@ -153,6 +195,20 @@ public struct TeamError: LocalizedError {
         try await task.value
     }
 
+    private func stopWaiting() {
+        guard state.phase == .joining else { return }
+        stoppedWaits += 1
+        admission?.cancel()
+    }
+
+    /// The next team gets a new key, since a removed key can never be admitted again.
+    private func erase() async throws {
+        // It no longer matters whether the log closes well.
+        try? await endSession()
+        try FileManager.default.removeItem(at: folder)
+        state = TeamState(.noTeam)
+    }
+
     private func endSession() async throws {
         guard let ending = session else { return }
         session = nil
@@ -171,34 +227,52 @@ public struct TeamError: LocalizedError {
 
     private func restore() async throws {
         guard session == nil else { return }
-        guard let identity = try storedIdentity(), let ticket = identity.ticket else {
-            state = TeamState(.noTeam)
-            return
-        }
         do {
-            try await connect(key: identity.key, ticket: { _ in ticket }, prepare: { _, _ in })
+            guard let identity = try storedIdentity(), let ticket = identity.ticket else {
+                if state.phase != .noTeam { state = TeamState(.noTeam) }
+                return
+            }
+            if ticket.isInvitation {
+                try await askOwner(key: identity.key, invitation: ticket)
+            } else {
+                try await connect(key: identity.key, ticket: ticket) { _ in }
+            }
         } catch where error.meansRemoved {
             state = TeamState(.removed)
+        } catch {
+            state = TeamState(.failed)
+            state.problem = error.localizedDescription
+            throw error
         }
     }
 
-    private typealias MakeTicket = @MainActor @Sendable (Node) throws -> Ticket
-    private typealias Prepare = @MainActor @Sendable (Node, Topic) async throws -> Void
-
-    private func enter(ticket: @escaping MakeTicket, prepare: @escaping Prepare) async throws {
-        try await inTurn { [self] in
-            let stored = try storedIdentity()
-            guard stored?.ticket == nil else { throw TeamError(errorDescription: "This phone is already in a team.") }
-            // The key is stored first. If the app is killed after the owner has admitted it, the same link then works again.
-            let key = stored?.key ?? SecretKey.generate()
-            try vault.write(Identity(key: key, ticket: nil).encoded)
-            try makeFolder()
-            try await connect(key: key, ticket: ticket) { [vault] node, topic in
-                try await prepare(node, topic)
+    /// Tries an invitation once. If the app is killed after the owner has admitted its key, the next try succeeds.
+    private func askOwner(key: SecretKey, invitation: Ticket) async throws {
+        state = TeamState(.joining)
+        state.awaitedOwner = invitation.owner
+        let asking = Task {
+            try await connect(key: key, ticket: invitation) { [vault] topic in
                 try vault.write(Identity(key: key, ticket: topic.ticket()).encoded)
             }
-            follow()
         }
+        admission = asking
+        do {
+            try await asking.value
+        } catch {
+            if error.meansOwnerIsAway || error is CancellationError { return }
+            guard let refusal = (error as? RequestError)?.refusal, let problem = Self.invitationProblems[refusal] else { throw error }
+            try await erase()
+            state.problem = problem
+        }
+    }
+
+    private func newIdentity(invitation: Ticket?) throws -> SecretKey {
+        let stored = try storedIdentity()
+        guard stored?.ticket == nil else { throw TeamError(errorDescription: "This phone is already in a team, or waits for one.") }
+        let key = stored?.key ?? SecretKey.generate()
+        try vault.write(Identity(key: key, ticket: invitation).encoded)
+        try makeFolder()
+        return key
     }
 
     private func makeFolder() throws {
@@ -211,25 +285,25 @@ public struct TeamError: LocalizedError {
         #endif
     }
 
-    private func connect(key: SecretKey, ticket: MakeTicket, prepare: Prepare) async throws {
+    private func connect(key: SecretKey, ticket: Ticket, prepare: @MainActor @Sendable (Topic) async throws -> Void) async throws {
         var config = config
         config.secretKey = key
         config.stateDir = folder.appendingPathComponent("state").path
         let node = try await Node(config)
         do {
             let log = LogConfig(path: folder.appendingPathComponent("team.log").path)
-            let topic = try await node.join(ticket(node), config: TopicConfig(log: log))
+            let topic = try await node.join(ticket, config: TopicConfig(log: log))
             var opened = TeamState(.member)
             opened.me = node.id
-            // This fails for the ticket of a topic that is not managed, before the ticket is stored.
-            _ = try topic.access()
-            try await prepare(node, topic)
+            opened.confirmed = confirmed.load()
+            try await prepare(topic)
             opened.prepend(try await topic.stored(before: nil, count: UInt64(Self.pageSize)))
             opened.access = try topic.access()
             session = Session(node: node, topic: topic, observers: observe(topic, after: opened.lines.last?.id ?? 0))
             state = opened
         } catch {
-            try? await node.close()
+            // A canceled task would not wait until the log is closed.
+            _ = await Task { try await node.close() }.result
             throw error
         }
     }
@@ -245,7 +319,7 @@ public struct TeamError: LocalizedError {
         let messages = observer { [self] in
             let events = try topic.events(after: cursor)
             while let event = try await events.next() {
-                if let line = Line(event) { state.append(line) }
+                state.append(event)
             }
         }
         let title = observer { [self] in
@@ -260,7 +334,32 @@ public struct TeamError: LocalizedError {
                 access = try await topic.access(after: access.version)
             }
         }
-        return [messages, title, members]
+        let connection = observer { [self] in
+            let events = topic.events
+            while try await events.next() != nil {
+                state.isConnected = !topic.neighbors.isEmpty
+            }
+        }
+        let confirmations = observer { [self] in try await confirmOwnMessages(topic) }
+        return [messages, title, members, connection, confirmations]
+    }
+
+    /// Follows the log, and waits at each own message until another member has it. That includes the messages of earlier runs.
+    private func confirmOwnMessages(_ topic: Topic) async throws {
+        let events = try topic.events(after: confirmed.load())
+        var count = 0
+        while let event = try await events.next() {
+            guard case .received(let message) = event, let line = Line(event) else { continue }
+            let isOwn = line.author == state.me
+            if isOwn, let session = message.session, let number = message.number {
+                let id = MessageId(author: line.author, session: session, number: number)
+                try await topic.confirm(id, stores: 0, within: .seconds(Int32.max))
+                state.confirmed = line.id
+            }
+            count += 1
+            // A phone that never writes should not read its whole log at each start.
+            if isOwn || count.isMultiple(of: Self.pageSize) { try confirmed.save(line.id) }
+        }
     }
 
     private func observer(_ work: @escaping @MainActor @Sendable () async throws -> Void) -> Task<Void, Never> {
@@ -278,30 +377,28 @@ public struct TeamError: LocalizedError {
     private func takeNews(_ session: Session) async throws -> News? {
         var count = 0
         var last: Line?
-        let events = try session.topic.stored(after: loadSeen())
+        let events = try session.topic.stored(after: seen.load())
         while let event = try await events.next() {
             guard let line = Line(event), line.author != session.node.id else { continue }
             count += 1
             last = line
         }
-        guard let last else { return nil }
+        guard let last, last.id != notified.load() else { return nil }
         let author = try session.topic.access().name(of: last.author)
-        try saveSeen(last.id)
+        try notified.save(last.id)
         return News(count: count, author: author, text: last.text)
     }
 
-    private var seenFile: URL { folder.appendingPathComponent("seen") }
-
-    /// A missing or damaged file only causes a notification too many.
-    private func loadSeen() -> UInt64 {
-        (try? String(contentsOf: seenFile, encoding: .utf8)).flatMap { UInt64($0) } ?? 0
-    }
-
-    private func saveSeen(_ cursor: UInt64) throws {
-        try Data(String(cursor).utf8).write(to: seenFile)
-    }
+    private var seen: CursorFile { CursorFile(file: folder.appendingPathComponent("seen")) }
+    private var notified: CursorFile { CursorFile(file: folder.appendingPathComponent("notified")) }
+    private var confirmed: CursorFile { CursorFile(file: folder.appendingPathComponent("confirmed")) }
 }
 
 extension Error {
-    fileprivate var meansRemoved: Bool { (self as? RequestError)?.failure == .refused }
+    fileprivate var meansRemoved: Bool { (self as? RequestError)?.refusal == "removed" }
+
+    fileprivate var meansOwnerIsAway: Bool {
+        if let error = self as? RequestError { return error.failure == .notAMember || error.failure == .lost }
+        return (self as? DttError)?.kind == .timeout
+    }
 }

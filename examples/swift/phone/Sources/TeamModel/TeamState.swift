@@ -2,6 +2,10 @@ import Dtt
 
 public enum Phase: Sendable {
     case opening, noTeam, member, removed
+    /// This phone has an invitation, and waits for the team's owner.
+    case joining
+    /// The stored team cannot be opened.
+    case failed
 }
 
 /// A message. Its id is its cursor: its place in this phone's log.
@@ -24,7 +28,7 @@ public struct Teammate: Identifiable, Sendable {
     public let isRemovable: Bool
 }
 
-/// What a notification says: the number of new messages, and the last of them.
+/// What a notification says: the number of unread messages, and the last of them.
 public struct News: Equatable, Sendable {
     public let count: Int
     public let author: String
@@ -39,8 +43,15 @@ public struct TeamState: Sendable {
     /// The last messages of the log, the oldest first.
     public private(set) var lines: [Line] = []
     public private(set) var hasOlder = false
-    /// Why the state is no longer updated.
+    /// Whether another member is connected.
+    public internal(set) var isConnected = false
+    /// Whether dtt has reported lost messages.
+    public private(set) var hasGaps = false
+    /// Why the team cannot be joined or opened, or the state is no longer updated.
     public internal(set) var problem: String?
+    var awaitedOwner: NodeId?
+    /// Another member has this phone's messages up to this cursor.
+    var confirmed: UInt64 = 0
     var me: NodeId?
     var access: AccessList?
     /// The most lines that are kept in memory. It grows with each page that the user asks for.
@@ -49,6 +60,8 @@ public struct TeamState: Sendable {
     init(_ phase: Phase) {
         self.phase = phase
     }
+
+    public var isOwner: Bool { me != nil && access?.owner == me }
 
     public var isAdmin: Bool { access?.members.contains { $0.id == me && $0.role == .admin } ?? false }
 
@@ -60,18 +73,42 @@ public struct TeamState: Sendable {
 
     public func name(of member: NodeId) -> String { access?.name(of: member) ?? member.short }
 
+    public func isUnconfirmed(_ line: Line) -> Bool { line.author == me && line.id > confirmed }
+
+    /// One line for the top of the screen.
+    public var status: String {
+        switch phase {
+        case .opening: "Opening"
+        case .noTeam: problem ?? "This phone is in no team"
+        case .joining: "Waiting for the team's owner (\(awaitedOwner?.short ?? "")). Ask the owner to open the app."
+        case .member: problem ?? (isConnected ? "Connected" : "No other member is connected")
+        case .removed: "You were removed from the team"
+        case .failed: "The team cannot be opened: \(problem ?? "")"
+        }
+    }
+
     mutating func prepend(_ page: [Event]) {
         lines = page.compactMap(Line.init) + lines
-        hasOlder = page.count == Team.pageSize
+        hasOlder = page.count >= Team.pageSize
+        if page.contains(where: isGap) { hasGaps = true }
         capacity += Team.pageSize
     }
 
-    mutating func append(_ line: Line) {
+    mutating func append(_ event: Event) {
+        if isGap(event) { hasGaps = true }
+        guard let line = Line(event) else { return }
         lines.append(line)
         if lines.count > capacity {
             lines.removeFirst()
             hasOlder = true
         }
+    }
+}
+
+private func isGap(_ event: Event) -> Bool {
+    switch event {
+    case .missed, .lagged: true
+    default: false
     }
 }
 

@@ -9,7 +9,7 @@ public protocol Vault: Sendable {
     func write(_ secret: Data) throws
 }
 
-/// The app's secrets. They are stored as one, so that the key and the ticket always belong together.
+/// The app's secrets. They are stored as one, so that the key and the ticket always belong together. A guest has an invitation.
 struct Identity {
     let key: SecretKey
     let ticket: Ticket?

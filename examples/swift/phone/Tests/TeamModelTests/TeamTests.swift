@@ -9,6 +9,7 @@
     /// The model against Pia, a member in Python: see tests/apps/member.py. She is in one team at a time.
     @MainActor @Suite(.serialized, .timeLimit(.minutes(5))) struct TeamTests {
         let phone: Phone
+        let ownersPhone: Phone
         let control: Topic
 
         init() async throws {
@@ -16,6 +17,7 @@
             let bootstrap = try #require(environment["DTT_BOOTSTRAP"], "run tools/test/ios-app")
             let config = Testnet.nodeConfig(bootstrap: bootstrap.components(separatedBy: ","))
             phone = Phone(config)
+            ownersPhone = Phone(config)
             control = try await Node(config).join(Ticket(environment["DTT_PEER"] ?? ""))
         }
 
@@ -88,13 +90,86 @@
             try await team.close()
         }
 
+        @Test func aGuestKeepsItsInvitationUntilTheOwnerIsBack() async throws {
+            let owner = try await ownersPhone.launchApp()
+            try await owner.create(myName: "Ada")
+            let withdrawn = try await owner.invite(name: "Eve")
+            try await owner.cancel(owner.invitations()[0])
+            let first = try await phone.launchApp()
+            try await first.accept(link: withdrawn)
+            #expect(first.state.phase == .noTeam && first.state.status == "This invitation was canceled")
+
+            let link = try await owner.invite(name: "Bob")
+            try await ownersPhone.followed[0].suspend()
+            first.isVisible = true
+            async let givenUp: Void = first.accept(link: link)
+            try await first.reaches { $0.phase == .joining }
+            try await first.startOver()
+            try await givenUp
+            // A hidden app tries only once.
+            first.isVisible = false
+            try await first.accept(link: link)
+            #expect(first.state.phase == .joining && first.state.awaitedOwner == owner.state.me)
+
+            let guest = try await phone.launchApp()
+            guest.isVisible = true
+            async let opening: Void = guest.open()
+            try await guest.reaches { $0.phase == .joining }
+            owner.isVisible = true
+            try await owner.open()
+            try await opening
+            #expect(guest.state.phase == .member)
+            try await owner.close()
+            try await guest.reaches { !$0.isConnected }
+            try await guest.leave(tellsOwner: false)
+            #expect(guest.state.phase == .noTeam)
+        }
+
+        @Test func aMessageOfAnEarlierRunIsConfirmedWhenAMemberHasIt() async throws {
+            var team = try await phone.launchApp()
+            try await team.create(myName: "Ada")
+            try await team.send("anybody there?")
+            team = try await phone.launchApp()
+            try await team.open()
+            let line = try #require(team.state.lines.first)
+            #expect(team.state.isUnconfirmed(line) && !team.state.isConnected)
+            try await pia("accept \(team.invite(name: "Pia"))")
+            try await team.reaches { $0.isConnected && !$0.isUnconfirmed(line) }
+            var lagged = team.state
+            lagged.append(.lagged(missed: nil))
+            var missed = team.state
+            missed.prepend([.missed(author: line.author, first: 1, count: 1)])
+            #expect(!team.state.hasGaps && lagged.hasGaps && missed.hasGaps)
+            try await team.close()
+        }
+
+        @Test func aMemberLeavesAndAnUnreadableLogCanBeGivenUp() async throws {
+            try await pia("create 0")
+            let team = try await phone.launchApp()
+            try await team.accept(link: pia("invite Ada"))
+            try await team.leave()
+            try await pia("await_alone")
+            try await team.create(myName: "Ada")
+            try await team.close()
+            try Data(repeating: 7, count: 6000).write(to: phone.folder.appendingPathComponent("team.log"))
+            await #expect(throws: DttError.self) { try await team.open() }
+            #expect(team.state.phase == .failed)
+            try await team.startOver()
+            try await team.create(myName: "Ada")
+            #expect(team.state.phase == .member)
+            try await team.close()
+        }
+
         @Test func aBadLinkChangesNothing() async throws {
             try await pia("create 0")
             let team = try await phone.launchApp()
-            for link in ["", "https://example.org", Team.linkPrefix + "dtt", try Team.linkPrefix + Ticket.create().text] {
+            for link in ["", "https://example.org", Team.linkPrefix + "dtt"] {
                 await #expect(throws: DttError.self) { try await team.accept(link: link) }
                 try await team.open()
                 #expect(team.state.phase == .noTeam)
+            }
+            for ticket in [try Ticket.create().text, try await pia("ticket")] {
+                await #expect(throws: TeamError.self) { try await team.accept(link: ticket) }
             }
             try await team.accept(link: pia("invite Ada"))
             let stored = phone.vault.secret
@@ -104,7 +179,7 @@
             try await team.close()
         }
 
-        @Test func aRefreshReportsEachUnseenMessageOfOthersOnce() async throws {
+        @Test func aRefreshCountsTheUnreadMessagesOfOthersIfOneIsNew() async throws {
             try await pia("create 1")
             var team = try await phone.launchApp()
             try await team.accept(link: pia("invite Ada"))
@@ -122,7 +197,7 @@
             let node = try #require(phone.followed.last)
             #expect(node.isSuspended)
             try await pia("say three")
-            #expect(try await team.refresh(within: patience) == News(count: 1, author: "Pia", text: "three"))
+            #expect(try await team.refresh(within: patience) == News(count: 3, author: "Pia", text: "three"))
             #expect(node.isSuspended)
             team.isVisible = true
             try await team.open()

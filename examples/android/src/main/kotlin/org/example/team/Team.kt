@@ -2,27 +2,35 @@ package org.example.team
 
 import dtt.AccessList
 import dtt.AccessRole
+import dtt.DttException
 import dtt.DttFailure
+import dtt.ErrorKind
 import dtt.Event
 import dtt.LogConfig
+import dtt.MessageId
 import dtt.Node
 import dtt.NodeConfig
 import dtt.NodeId
+import dtt.OpenInvitation
 import dtt.RequestException
 import dtt.RequestFailure
 import dtt.SecretKey
 import dtt.Ticket
 import dtt.Topic
 import dtt.TopicConfig
-import dtt.text
+import dtt.ofSecretKey
 import java.io.File
+import java.util.concurrent.ConcurrentHashMap
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
+import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.Job
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.cancelAndJoin
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.update
@@ -61,30 +69,55 @@ class Team(
     @Volatile var isVisible = false
 
     private val topic: Topic get() = checkNotNull(session) { "this phone is in no team" }.topic
-    private val seenFile = File(folder, "seen")
+    private val seen = CursorFile(File(folder, "seen"))
+    private val notified = CursorFile(File(folder, "notified"))
+    private val confirmed = CursorFile(File(folder, "confirmed"))
 
-    /** Opens the stored team, if there is one, for the screen. */
-    suspend fun open(): Unit = changing.withLock {
-        val opened = restore() ?: return@withLock
-        // A refresh may have left the node suspended.
-        if (isVisible) opened.node.resume()
-        follow(opened)
+    /** The running calls of [open]. */
+    private val openings = ConcurrentHashMap.newKeySet<Job>()
+
+    /** Opens the stored team, if there is one, for the screen. A guest goes on asking the team's owner while the app is visible. */
+    suspend fun open(): Unit = coroutineScope {
+        stopWaiting()
+        val opening = launch {
+            openOnce()
+            while (state.value.phase == Phase.JOINING && isVisible) {
+                delay(RETRY_DELAY)
+                openOnce()
+            }
+        }
+        openings.add(opening)
+        opening.invokeOnCompletion { openings.remove(opening) }
     }
 
     /** Creates a team that this phone owns. */
-    suspend fun create(myName: String) = enter(
-        ticketFor = { node -> Ticket.managed(node.id) },
-        prepare = { node, topic -> topic.grant(listOf(node.id), AccessRole.ADMIN, myName) },
-    )
+    suspend fun create(myName: String): Unit = changing.withLock {
+        val key = newIdentity(invitation = null)
+        val me = NodeId.ofSecretKey(key)
+        val created = connect(key, Ticket.managed(me)) { topic ->
+            topic.grant(listOf(me), AccessRole.ADMIN, myName)
+            vault.write(Identity(key, topic.ticket()).encode())
+        }
+        follow(created)
+    }
 
-    /** Joins with a link from [invite], or with a bare invitation. The team's owner has to be online. */
+    /**
+     * Joins with a link from [invite], or with a bare invitation. Sending the link has probably hidden the owner's app. So this phone keeps
+     * the invitation, and [open] and [refresh] try it until the owner answers.
+     */
     suspend fun accept(link: String) {
         val invitation = Ticket.of(link.trim().removePrefix(LINK_PREFIX))
-        enter(ticketFor = { invitation })
+        require(invitation.isInvitation) { "this is a ticket, which admits nobody; ask for an invitation" }
+        changing.withLock { newIdentity(invitation) }
+        open()
     }
 
     /** A link that admits one person under this name. It is a secret until it is used. */
     suspend fun invite(name: String): String = LINK_PREFIX + topic.invite(AccessRole.WRITER, name = name).text
+
+    suspend fun invitations(): List<OpenInvitation> = topic.invitations()
+
+    suspend fun cancel(invitation: OpenInvitation) = topic.cancelInvitationByHandle(invitation.handle)
 
     suspend fun remove(member: NodeId) = topic.remove(member)
 
@@ -97,20 +130,18 @@ class Team(
     suspend fun loadOlder() {
         val first = state.value.lines.firstOrNull() ?: return
         val page = topic.storedBefore(first.cursor, PAGE.toULong())
-        mutableState.update { if (it.lines.firstOrNull() == first) it.withOlder(page.mapNotNull(::lineOf), page.size == PAGE) else it }
+        mutableState.update { if (it.lines.firstOrNull() == first) it.withOlder(page) else it }
     }
 
     /** Notes that the user has seen the present lines. Call it when the screen is hidden. */
-    suspend fun markSeen(): Unit = changing.withLock { state.value.lines.lastOrNull()?.let { saveSeen(it.cursor) } }
+    suspend fun markSeen(): Unit = changing.withLock { state.value.lines.lastOrNull()?.let { seen.save(it.cursor) } }
 
-    /** For a background job: sends and fetches messages, and returns those that the user has neither seen nor been notified of. */
+    /** For a background job: sends and fetches messages. Returns the unread ones, unless the user was notified of them all. */
     suspend fun refresh(limit: Duration = 20.seconds): News? {
         val session = changing.withLock { restore() } ?: return null
         if (isVisible) return null
         try {
             session.node.sync(limit)
-            // A suspended node has released its log, and `sync` leaves the node as it found it.
-            session.node.resume()
             return if (isVisible || state.value.phase != Phase.MEMBER) null else takeNews(session)
         } finally {
             withContext(NonCancellable) {
@@ -121,15 +152,49 @@ class Team(
         }
     }
 
-    /** After a removal: deletes the messages. The next team gets a new key, since a removed key can never be admitted again. */
-    suspend fun startOver(): Unit = changing.withLock {
-        check(state.value.phase == Phase.REMOVED) { "this phone is still a member" }
-        endSession()
-        check(folder.deleteRecursively()) { "$folder cannot be deleted" }
-        mutableState.value = TeamState(Phase.NO_TEAM)
+    /**
+     * Leaves the team for good, and deletes its messages. This fails if the owner cannot be told. Without [tellsOwner] it works offline,
+     * and the others still list this phone. If the owner leaves, nobody can change the members anymore.
+     */
+    suspend fun leave(tellsOwner: Boolean = true): Unit = changing.withLock {
+        if (tellsOwner && !state.value.isOwner) topic.remove(checkNotNull(state.value.me))
+        erase()
     }
 
-    suspend fun close(): Unit = changing.withLock { endSession() }
+    /** Gives up an invitation, or a team that has removed this phone or cannot be opened. */
+    suspend fun startOver() {
+        stopWaiting()
+        changing.withLock {
+            check(state.value.phase in setOf(Phase.JOINING, Phase.REMOVED, Phase.FAILED)) { "there is nothing to give up" }
+            erase()
+        }
+    }
+
+    suspend fun close() {
+        stopWaiting()
+        changing.withLock { endSession() }
+    }
+
+    private fun stopWaiting() {
+        if (state.value.phase == Phase.JOINING) openings.forEach { it.cancel() }
+    }
+
+    private suspend fun openOnce(): Unit = changing.withLock {
+        val opened = restore() ?: return@withLock
+        // A refresh may have left the node suspended.
+        if (isVisible) opened.node.resume()
+        follow(opened)
+    }
+
+    /** The next team gets a new key, since a removed key can never be admitted again. */
+    private suspend fun erase() {
+        try {
+            endSession()
+        } finally {
+            check(folder.deleteRecursively()) { "$folder cannot be deleted" }
+            mutableState.value = TeamState(Phase.NO_TEAM)
+        }
+    }
 
     private suspend fun endSession() {
         val ending = session ?: return
@@ -143,50 +208,54 @@ class Team(
 
     private suspend fun restore(): Session? {
         if (session != null) return session
-        val identity = storedIdentity()
-        if (identity?.ticket == null) {
-            mutableState.value = TeamState(Phase.NO_TEAM)
-            return null
-        }
         try {
-            connect(identity.key, ticketFor = { identity.ticket })
-        } catch (failure: RequestException) {
+            val identity = storedIdentity()
+            when {
+                identity?.ticket == null -> mutableState.update { if (it.phase == Phase.NO_TEAM) it else TeamState(Phase.NO_TEAM) }
+                identity.ticket.isInvitation -> askOwner(identity.key, identity.ticket)
+                else -> connect(identity.key, identity.ticket)
+            }
+        } catch (stopped: CancellationException) {
+            throw stopped
+        } catch (failure: Exception) {
+            mutableState.value = TeamState(if (failure.meansRemoved) Phase.REMOVED else Phase.FAILED, problem = failure.message)
             if (!failure.meansRemoved) throw failure
-            mutableState.value = TeamState(Phase.REMOVED)
         }
         return session
     }
 
-    private suspend fun enter(ticketFor: (Node) -> Ticket, prepare: suspend (Node, Topic) -> Unit = { _, _ -> }): Unit = changing.withLock {
-        val stored = storedIdentity()
-        check(stored?.ticket == null) { "this phone is already in a team" }
-        // The key is stored first. If the app is killed after the owner has admitted it, the same link then works again.
-        val key = stored?.key ?: SecretKey.generate()
-        vault.write(Identity(key, ticket = null).encode())
-        folder.mkdirs()
-        val entered = connect(key, ticketFor) { node, topic ->
-            prepare(node, topic)
-            vault.write(Identity(key, topic.ticket()).encode())
+    /** Tries an invitation once. If the app is killed after the owner has admitted its key, the next try succeeds. */
+    private suspend fun askOwner(key: SecretKey, invitation: Ticket) {
+        mutableState.value = TeamState(Phase.JOINING, awaitedOwner = invitation.owner)
+        try {
+            connect(key, invitation) { topic -> vault.write(Identity(key, topic.ticket()).encode()) }
+        } catch (failure: DttFailure) {
+            if (failure.meansOwnerIsAway) return
+            val problem = INVITATION_PROBLEMS[failure.refusal] ?: throw failure
+            erase()
+            mutableState.update { it.copy(problem = problem) }
         }
-        follow(entered)
     }
 
-    private suspend fun connect(
-        key: SecretKey,
-        ticketFor: (Node) -> Ticket,
-        prepare: suspend (Node, Topic) -> Unit = { _, _ -> },
-    ): Session {
+    private fun newIdentity(invitation: Ticket?): SecretKey {
+        val stored = storedIdentity()
+        check(stored?.ticket == null) { "this phone is already in a team, or waits for one" }
+        val key = stored?.key ?: SecretKey.generate()
+        vault.write(Identity(key, invitation).encode())
+        folder.mkdirs()
+        return key
+    }
+
+    private suspend fun connect(key: SecretKey, ticket: Ticket, prepare: suspend (Topic) -> Unit = {}): Session {
         val node = Node.spawn(config.copy(secretKey = key, stateDir = File(folder, "state").path))
         try {
-            val topic = node.join(ticketFor(node), config = TopicConfig(log = LogConfig(path = File(folder, "team.log").path)))
-            // This fails for the ticket of a topic that is not managed, before the ticket is stored.
-            topic.access()
-            prepare(node, topic)
+            val topic = node.join(ticket, config = TopicConfig(log = LogConfig(path = File(folder, "team.log").path)))
+            prepare(topic)
             val page = topic.storedBefore(null, PAGE.toULong())
-            val lines = page.mapNotNull(::lineOf)
-            mutableState.value = TeamState(Phase.MEMBER, node.id, topic.access()).withOlder(lines, page.size == PAGE)
+            val opened = TeamState(Phase.MEMBER, node.id, topic.access(), confirmed = confirmed.load()).withOlder(page)
+            mutableState.value = opened
             val started = Session(node, topic)
-            observe(started, after = lines.lastOrNull()?.cursor ?: 0uL)
+            observe(started, after = opened.lines.lastOrNull()?.cursor ?: 0uL)
             session = started
             return started
         } catch (failure: Exception) {
@@ -205,9 +274,13 @@ class Team(
         val topic = session.topic
         session.launch {
             topic.subscribeAfter(after).use { events ->
-                events.collect { event -> lineOf(event)?.let { line -> mutableState.update { it.withNewer(line) } } }
+                events.collect { event -> mutableState.update { it.withNewer(event) } }
             }
         }
+        session.launch {
+            topic.events().collect { _ -> mutableState.update { it.copy(isConnected = topic.neighbors.isNotEmpty()) } }
+        }
+        session.launch { confirmOwnMessages(session) }
         session.launch {
             topic.watch(TITLE_KEY).collect { value -> mutableState.update { it.copy(title = value.content?.decodeToString()) } }
         }
@@ -220,10 +293,30 @@ class Team(
         }
     }
 
+    /** Follows the log, and waits at each own message until another member has it. That includes the messages of earlier runs. */
+    private suspend fun confirmOwnMessages(session: Session) = session.topic.subscribeAfter(confirmed.load()).use { events ->
+        var count = 0
+        events.collect { event ->
+            val message = (event as? Event.Received)?.message ?: return@collect
+            val cursor = message.cursor ?: return@collect
+            val isOwn = message.author == session.node.id
+            if (isOwn) {
+                val id = MessageId(session.node.id, checkNotNull(message.session), checkNotNull(message.number))
+                session.topic.confirm(id, stores = 0, limit = Duration.INFINITE)
+                mutableState.update { it.copy(confirmed = cursor) }
+            }
+            count++
+            // A phone that never writes should not read its whole log at each start.
+            if (isOwn || count % PAGE == 0) confirmed.save(cursor)
+        }
+    }
+
     private fun Session.launch(observer: suspend () -> Unit) = CoroutineScope(observers + Dispatchers.IO).launch {
         try {
             observer()
-        } catch (failure: DttFailure) {
+        } catch (stopped: CancellationException) {
+            throw stopped
+        } catch (failure: Exception) {
             mutableState.update { if (failure.meansRemoved) it.copy(phase = Phase.REMOVED) else it.copy(problem = failure.message) }
         }
     }
@@ -231,7 +324,7 @@ class Team(
     private suspend fun takeNews(session: Session): News? {
         var count = 0
         var last: Line? = null
-        session.topic.storedAfter(changing.withLock { loadSeen() }).use { events ->
+        session.topic.storedAfter(seen.load()).use { events ->
             events.collect { event ->
                 val line = lineOf(event)
                 if (line != null && line.author != session.node.id) {
@@ -241,27 +334,31 @@ class Team(
             }
         }
         val line = last ?: return null
+        if (line.cursor == notified.load()) return null
         val author = session.topic.access().nameOf(line.author)
-        changing.withLock { saveSeen(line.cursor) }
+        notified.save(line.cursor)
         return News(count, author, line.text)
     }
-
-    /** A missing or damaged file only causes a notification too many. */
-    private fun loadSeen(): ULong = seenFile.takeIf(File::exists)?.readText()?.toULongOrNull() ?: 0uL
-
-    private fun saveSeen(cursor: ULong) = seenFile.writeText(cursor.toString())
 
     companion object {
         /** The invitation is the link's fragment, which a browser would not send to a server. */
         const val LINK_PREFIX = "dttteam://join#"
         const val PAGE = 50
         private const val TITLE_KEY = "settings/title"
+        private val RETRY_DELAY = 2.seconds
+        private val INVITATION_PROBLEMS = mapOf(
+            "invitation_used" to "Somebody else has used this invitation",
+            "invitation_canceled" to "This invitation was canceled",
+            "invitation_expired" to "This invitation has expired",
+            "invitation_unknown" to "The team's owner does not know this invitation",
+        )
     }
 }
 
-private val DttFailure.meansRemoved: Boolean get() = this is RequestException && failure == RequestFailure.REFUSED
+private val Exception.meansRemoved: Boolean get() = this is DttFailure && refusal == "removed"
 
-private fun lineOf(event: Event): Line? {
-    val message = (event as? Event.Received)?.message ?: return null
-    return Line(message.cursor ?: return null, message.author ?: return null, message.text)
-}
+private val DttFailure.meansOwnerIsAway: Boolean
+    get() = when (this) {
+        is RequestException -> failure == RequestFailure.NOT_A_MEMBER || failure == RequestFailure.LOST
+        else -> this is DttException && kind == ErrorKind.TIMEOUT
+    }

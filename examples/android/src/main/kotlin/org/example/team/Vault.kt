@@ -11,7 +11,7 @@ interface Vault {
     fun write(secret: ByteArray)
 }
 
-/** The app's secrets. They are stored as one, so that the key and the ticket always belong together. */
+/** The app's secrets. They are stored as one, so that the key and the ticket always belong together. A guest has an invitation. */
 internal class Identity(val key: SecretKey, val ticket: Ticket?) {
     fun encode(): ByteArray = key.bytes + ticket?.text.orEmpty().encodeToByteArray()
 
