@@ -143,7 +143,7 @@ func (t *Topic) CancelInvitationByHandle(ctx context.Context, handle string) err
 	})
 }
 
-// CancelInvitation makes an invitation worthless. It fails if that has been used.
+// CancelInvitation revokes an invitation. It fails if that has been used.
 func (t *Topic) CancelInvitation(ctx context.Context, invitation string) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_cancel_invitation(t, text(invitation), err) })
 }

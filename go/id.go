@@ -50,7 +50,7 @@ func nodeID(id *C.uint8_t) NodeID {
 	return *(*NodeID)(unsafe.Pointer(id))
 }
 
-// TopicID is a topic's id. That of a private topic follows from the secret, and nobody can get in with it.
+// TopicID is a topic's id. That of a version 2 topic follows from the secret, and nobody can get in with it.
 type TopicID [C.DTT_ID_LEN]byte
 
 // TopicIDOf returns the id of the topic of protocol version 1 with this name.

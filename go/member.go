@@ -29,7 +29,7 @@ func newMember(m *C.dtt_member_t) Member {
 	return member
 }
 
-// Members returns the other members of a private topic, neighbors or not. The first call takes 2 s at most. From then on, events tell
+// Members returns the other members of a version 2 topic, neighbors or not. The first call takes 2 s at most. From then on, events tell
 // who comes and goes.
 func (t *Topic) Members(ctx context.Context) ([]Member, error) {
 	return t.list(ctx, func(t *C.dtt_topic_t, out **C.dtt_members_t, err why) status {

@@ -63,7 +63,7 @@ func (n *Node) Join(ctx context.Context, name, secret string, options ...JoinOpt
 	})
 }
 
-// JoinTicket joins a private topic by a ticket: [NewTicket], [Topic.Ticket]. If the ticket names nodes, the topic dials them at once,
+// JoinTicket joins a version 2 topic by a ticket: [NewTicket], [Topic.Ticket]. If the ticket names nodes, the topic dials them at once,
 // and also looks in the DHT.
 func (n *Node) JoinTicket(ctx context.Context, ticket string, options ...JoinOption) (*Topic, error) {
 	return n.join(ctx, options, func(node *C.dtt_node_t, with *C.dtt_join_options_t, out **C.dtt_topic_t, err why) status {

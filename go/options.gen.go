@@ -214,7 +214,8 @@ func WithDHTServerMode(value bool) TopicOption {
 }
 
 // WithBootstrapMaxBootstrapRecords sets the option `bootstrap.max_bootstrap_records`. A joining node publishes no record
-// in a DHT slot that already has this many, unless its dials to their nodes failed. Default: 5. Limits: 0 to 4294967295.
+// in a DHT slot that already has this many, unless its dials to their nodes failed. 0 stops publishing. Protocol version
+// 2 ignores any other value. Default: 5. Limits: 0 to 4294967295.
 func WithBootstrapMaxBootstrapRecords(value int) TopicOption {
 	return setting{"bootstrap.max_bootstrap_records", strconv.Itoa(value)}.ofTopic()
 }
@@ -239,8 +240,8 @@ func WithBootstrapJoinConfirmationWaitTime(value time.Duration) TopicOption {
 }
 
 // WithBootstrapDiscoveryPollInterval sets the option `bootstrap.discovery_poll_interval`. The maximum delay after a
-// lookup that found records but no reachable peer. It doubles up to `max_retry_interval`. Default: 2s. Limits: 1ms to
-// 365d.
+// lookup that found records but no reachable peer. It doubles up to 5 s, or `max_retry_interval` if that is less.
+// Default: 2s. Limits: 1ms to 365d.
 func WithBootstrapDiscoveryPollInterval(value time.Duration) TopicOption {
 	return setting{"bootstrap.discovery_poll_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -265,7 +266,7 @@ func WithBootstrapPublishRecordOnStartup(value bool) TopicOption {
 }
 
 // WithBootstrapCheckOlderRecordsFirstOnStartup sets the option `bootstrap.check_older_records_first_on_startup`. Whether
-// the first lookup starts one minute further back. Default: false.
+// the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false.
 func WithBootstrapCheckOlderRecordsFirstOnStartup(value bool) TopicOption {
 	return setting{"bootstrap.check_older_records_first_on_startup", strconv.FormatBool(value)}.ofTopic()
 }

@@ -28,7 +28,7 @@ import (
 	"unsafe"
 )
 
-// Request asks one member of a private topic, neighbor or not, and waits for the answer of its program. Nobody else can read request or
+// Request asks one member of a version 2 topic, neighbor or not, and waits for the answer of its program. Nobody else can read request or
 // answer. Both have at most [Topic.MaxMessageSize] bytes.
 //
 // A request goes out once. If the context ends first, or after [ErrLost], the other program may have got it. Other errors are
@@ -110,7 +110,7 @@ var ErrHandlerBusy = errors.New("the handler is busy")
 // the topic is closed or has another handler. If it panics, the request is refused, and the panic goes to [slog.Default] with its stack.
 type Handler func(ctx context.Context, member NodeID, request []byte) ([]byte, error)
 
-// OnRequest makes a function answer the requests of other members of a private topic, from now on. Each call has a goroutine of its
+// OnRequest makes a function answer the requests of other members of a version 2 topic, from now on. Each call has a goroutine of its
 // own. Another function replaces it, for all handles of the topic. This does not keep the topic open, unless
 // the function itself uses the topic.
 func (t *Topic) OnRequest(handler Handler) error {

@@ -72,7 +72,7 @@ type Rotation struct {
 }
 
 // NewRotation makes a rotation of a function. It derives the seed of a topic's keys from the topic's id, the time in minutes since 1970,
-// and the hash of the secret. The seed of a private topic holds for half an hour, and decides where the topic is and who is let in.
+// and the hash of the secret. The seed of a version 2 topic holds for half an hour, and decides where the topic is and who is let in.
 //
 // The library's threads call the function, several at once. It must be quick, and must not use nodes or topics. [DefaultSeed] is what the
 // library does.

@@ -3,7 +3,7 @@ package dtt
 // #include <dtt.h>
 import "C"
 
-// NewTicket makes the ticket of a new private topic, which nobody can guess. Whoever has the ticket can join: [Node.JoinTicket].
+// NewTicket makes the ticket of a new version 2 topic, which nobody can guess. Whoever has the ticket can join: [Node.JoinTicket].
 //
 // A ticket is as secret as a topic's secret: show it only to people who should be members. They see the name, which may be empty and
 // has no other effect.
@@ -13,7 +13,7 @@ func NewTicket(name string) (string, error) {
 	return take(ticket), err
 }
 
-// TicketFromSecret makes the ticket of the private topic that [Node.Join] joins by this name and secret.
+// TicketFromSecret makes the ticket of the version 2 topic that [Node.Join] joins by this name and secret.
 func TicketFromSecret(name, secret string) (string, error) {
 	var ticket *C.char
 	err := try(func(err why) status {

@@ -163,7 +163,7 @@ func (t *Topic) JoinPeer(ctx context.Context, peer NodeID, addresses string) err
 	})
 }
 
-// Ticket makes a ticket for a private topic, which lets others in without its name and secret: [Node.JoinTicket]. With addresses it
+// Ticket makes a ticket for a version 2 topic, which lets others in without its name and secret: [Node.JoinTicket]. With addresses it
 // names this node and some neighbors, and where they can be reached now.
 func (t *Topic) Ticket(addresses bool) (string, error) {
 	var ticket *C.char

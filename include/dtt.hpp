@@ -314,7 +314,7 @@ inline topic_slot slot_of(const id &topic, std::uint64_t unix_minute) {
     return out;
 }
 
-// A ticket for a private topic: a text that begins with "dtt". It lets others in without the topic's name and secret,
+// A ticket for a version 2 topic: a text that begins with "dtt". It lets others in without the topic's name and secret,
 // and is as secret as the secret. Its destructor does not wipe it from memory.
 class ticket {
 public:
@@ -661,7 +661,7 @@ public:
     // another one. Default: false.
     config &dht_server_mode(bool value) { return set("dht.server_mode", value ? "true" : "false"); }
     // A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-    // failed. Default: 5.
+    // failed. 0 stops publishing. Protocol version 2 ignores any other value. Default: 5.
     config &bootstrap_max_bootstrap_records(std::uint32_t value) { return set("bootstrap.max_bootstrap_records", std::to_string(value)); }
     // Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
     // that start together meet soon. Each later one is four times longer, up to `max_retry_interval`. Default:
@@ -671,8 +671,8 @@ public:
     config &bootstrap_per_peer_join_settle_time(duration value) { return set("bootstrap.per_peer_join_settle_time", detail::time(value)); }
     // How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
     config &bootstrap_join_confirmation_wait_time(duration value) { return set("bootstrap.join_confirmation_wait_time", detail::time(value)); }
-    // The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-    // `max_retry_interval`. Default: 2s. Limits: 1ms to 365d.
+    // The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+    // `max_retry_interval` if that is less. Default: 2s. Limits: 1ms to 365d.
     config &bootstrap_discovery_poll_interval(duration value) { return set("bootstrap.discovery_poll_interval", detail::time(value)); }
     // The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
     // Default: 1min. Limits: 1ms to 365d.
@@ -682,7 +682,7 @@ public:
     config &bootstrap_address_wait(duration value) { return set("bootstrap.address_wait", detail::time(value)); }
     // Whether a node publishes a record as soon as it joins. Default: true.
     config &bootstrap_publish_record_on_startup(bool value) { return set("bootstrap.publish_record_on_startup", value ? "true" : "false"); }
-    // Whether the first lookup starts one minute further back. Default: false.
+    // Whether the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false.
     config &bootstrap_check_older_records_first_on_startup(bool value) { return set("bootstrap.check_older_records_first_on_startup", value ? "true" : "false"); }
     // Whether a joined topic publishes its record. If not, newcomers depend on the records of others. Default: true.
     config &publisher_enabled(bool value) { return set("publisher.enabled", value ? "true" : "false"); }
@@ -1356,9 +1356,9 @@ public:
     void set_status(bytes_view status) const { detail::call(dtt_topic_set_status, handle_.get(), status.data(), status.size()); }
     dtt_state_t state() const noexcept { return dtt_topic_state(handle_.get()); }
     std::size_t max_message_size() const noexcept { return dtt_topic_max_message_size(handle_.get()); }
-    // The version of the protocol: 2 for a private topic, or 1.
+    // The version of the protocol: 2 by default, or 1.
     std::uint32_t protocol() const noexcept { return dtt_topic_protocol(handle_.get()); }
-    // A ticket for this private topic, which lets others in. With addresses, it also names nodes that a newcomer dials
+    // A ticket for this version 2 topic, which lets others in. With addresses, it also names nodes that a newcomer dials
     // at once.
     dtt::ticket ticket(bool addresses = false) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_ticket, handle_.get(), addresses)));

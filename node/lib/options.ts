@@ -47,7 +47,7 @@ export interface DhtOptions {
 export interface BootstrapOptions {
   /**
    * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-   * failed. Default: 5. Limits: 0 to 4294967295.
+   * failed. 0 stops publishing. Protocol version 2 ignores any other value. Default: 5. Limits: 0 to 4294967295.
    */
   maxBootstrapRecords?: number;
   /**
@@ -64,8 +64,8 @@ export interface BootstrapOptions {
   /** How long to wait for a neighbor after the last dial of a lookup. Default: 500ms. Limits: 0s to 365d. */
   joinConfirmationWaitTime?: Duration;
   /**
-   * The maximum delay after a lookup that found records but no reachable peer. It doubles up to `maxRetryInterval`.
-   * Default: 2s. Limits: 1ms to 365d.
+   * The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+   * `maxRetryInterval` if that is less. Default: 2s. Limits: 1ms to 365d.
    */
   discoveryPollInterval?: Duration;
   /**
@@ -80,7 +80,7 @@ export interface BootstrapOptions {
   addressWait?: Duration;
   /** Whether a node publishes a record as soon as it joins. Default: true. */
   publishRecordOnStartup?: boolean;
-  /** Whether the first lookup starts one minute further back. Default: false. */
+  /** Whether the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false. */
   checkOlderRecordsFirstOnStartup?: boolean;
 }
 

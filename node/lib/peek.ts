@@ -13,7 +13,7 @@ export function topicId(name: Bytes): string {
 }
 
 export interface PeekOptions extends Waiting {
-  /** Nobody can find a private topic without it. So a name alone means a topic of protocol version 1, whose values are only counted. */
+  /** Nobody can find a version 2 topic without it. So a name alone means a topic of protocol version 1, whose values are only counted. */
   secret?: Bytes;
   /** The version of a topic that is given by its name and secret: `v2` by default. */
   protocol?: 'v1' | 'v2';

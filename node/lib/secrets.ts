@@ -26,7 +26,7 @@ export class SecretKey {
 }
 
 /**
- * A ticket for a private topic. It lets a program in without the topic's name and secret, and is as secret as the secret. Only
+ * A ticket for a version 2 topic. It lets a program in without the topic's name and secret, and is as secret as the secret. Only
  * `toString` shows it.
  */
 export class Ticket {

@@ -58,9 +58,9 @@ export class Topic implements AsyncIterable<Event> {
   readonly #native: Native;
   #own: Events | undefined;
 
-  /** The topic's id. On a private topic it follows from the secret, and nobody can get in with it. */
+  /** The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it. */
   readonly id: string;
-  /** The version of the protocol: `v2` for a private topic, or `v1`. */
+  /** The version of the protocol: `v2` by default, or `v1`. */
   readonly protocol: 'v1' | 'v2';
   /** The most bytes that `broadcast` takes: `delivery.maxPayload`, 1,048,576 by default. */
   readonly maxMessageSize: number;
@@ -124,7 +124,7 @@ export class Topic implements AsyncIterable<Event> {
     return call(() => this.#native.cancelInvitationByHandle(text('handle', handle)), options?.signal);
   }
 
-  /** Makes an invitation worthless. Fails if it has been used. */
+  /** Revokes an invitation. Fails if it has been used. */
   cancelInvitation(invitation: Ticket, options?: Waiting): Promise<void> {
     return call(() => this.#native.cancelInvitation(String(invitation)), options?.signal);
   }

@@ -58,7 +58,7 @@ pub fn peek(
 ) -> Result<Call<Vec<Slot>>> {
     let is_ticket = matches!(&place, Either::B(known) if known.ticket.is_some());
     let (options, is_member) = (read(options)?, is_ticket || secret.is_some());
-    // Nobody can find a private topic without its secret.
+    // Nobody can find a version 2 topic without its secret.
     let is_private = is_member && options.get("protocol")? == "v2";
     let protocol = if is_private { Protocol::V2 } else { Protocol::V1 };
     let secret = secret.or_else(|| (!is_ticket).then(|| Given(Vec::new())));

@@ -66,7 +66,7 @@ class BootstrapConfig(Options, prefix="bootstrap."):
 
     max_bootstrap_records: int = 5
     """A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-    failed."""
+    failed. 0 stops publishing. Protocol version 2 ignores any other value."""
     no_peers_retry_interval: Duration = 1.5
     """Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
     that start together meet soon. Each later one is four times longer, up to ``max_retry_interval``. Limits: 1ms
@@ -76,8 +76,8 @@ class BootstrapConfig(Options, prefix="bootstrap."):
     join_confirmation_wait_time: Duration = 0.5
     """How long to wait for a neighbor after the last dial of a lookup."""
     discovery_poll_interval: Duration = 2.0
-    """The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-    ``max_retry_interval``. Limits: 1ms to 365d."""
+    """The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+    ``max_retry_interval`` if that is less. Limits: 1ms to 365d."""
     max_retry_interval: Duration = 60.0
     """The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
     Limits: 1ms to 365d."""
@@ -87,7 +87,7 @@ class BootstrapConfig(Options, prefix="bootstrap."):
     publish_record_on_startup: bool = True
     """Whether a node publishes a record as soon as it joins."""
     check_older_records_first_on_startup: bool = False
-    """Whether the first lookup starts one minute further back."""
+    """Whether the first lookup starts one minute further back. Protocol version 2 ignores it."""
 
 
 @dataclass(frozen=True)

@@ -63,7 +63,7 @@ async def peek(
     """Reads the slots of a topic without joining it, newest first.
 
     The topic is given as for :meth:`Node.join`. ``protocol`` is the version of a topic that is given by its name.
-    Nobody can find a private topic without its ``secret``. So a name alone means a topic of protocol version 1,
+    Nobody can find a version 2 topic without its ``secret``. So a name alone means a topic of protocol version 1,
     whose values are only counted. ``minutes`` selects the slots of these Unix minutes, and None those in which
     members look now. Raises DhtError if no DHT node answers.
     """

@@ -63,12 +63,12 @@ class BaseTopic:
 
     @property
     def id(self) -> TopicId:
-        """The topic's id. On a private topic it follows from the secret, and nobody can get in with it."""
+        """The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it."""
         return self._id
 
     @property
     def protocol(self) -> Protocol:
-        """The version of the protocol: ``"v2"`` for a private topic, or ``"v1"``."""
+        """The version of the protocol: ``"v2"`` by default, or ``"v1"``."""
         return self._native.protocol()
 
     def ticket(self, *, addresses: bool = False) -> Ticket:
@@ -334,7 +334,7 @@ class Topic(BaseTopic):
         return await _wait.result(self._native.invite(role, seconds("expires", expires, least=1), name))
 
     async def cancel_invitation(self, invitation: Ticket | str) -> None:
-        """Makes an invitation worthless. Fails if it has been used."""
+        """Revokes an invitation. Fails if it has been used."""
         await _wait.result(self._native.cancel_invitation(ticket_of(invitation)))
 
     async def invitations(self) -> list[OpenInvitation]:

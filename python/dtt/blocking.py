@@ -99,7 +99,7 @@ class Topic(BaseTopic):
         return _wait.block(self._native.invite(role, seconds("expires", expires, least=1), name))
 
     def cancel_invitation(self, invitation: Ticket | str) -> None:
-        """Makes an invitation worthless. Fails if it has been used."""
+        """Revokes an invitation. Fails if it has been used."""
         _wait.block(self._native.cancel_invitation(ticket_of(invitation)))
 
     def invitations(self) -> list[OpenInvitation]:

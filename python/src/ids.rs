@@ -23,7 +23,7 @@ pub(crate) struct NodeId(pub(crate) EndpointId);
 
 /// A topic's id: 32 bytes.
 ///
-/// The id of a private topic follows from its name and secret; :attr:`Topic.id` has it. The id of a topic of protocol
+/// The id of a version 2 topic follows from its name and secret; :attr:`Topic.id` has it. The id of a topic of protocol
 /// version 1 follows from its name alone: ``TopicId(name)`` hashes a name (str or bytes). ``TopicId.from_bytes`` takes
 /// the 32 bytes of an id. Joining by such an id joins a topic of version 1. ``bytes(id)`` and ``str(id)`` return the
 /// id. Hashable and ordered.

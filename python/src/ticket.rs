@@ -9,7 +9,7 @@ use crate::{
     ids::{NodeId, TopicId, hash, schema},
 };
 
-/// A ticket for a private topic. It lets a program in without the topic's name and secret, and is as secret as the
+/// A ticket for a version 2 topic. It lets a program in without the topic's name and secret, and is as secret as the
 /// secret.
 ///
 /// ``Ticket(text)`` reads a ticket, ``Ticket.create(name)`` makes one for a new topic, and ``Ticket.from_secret(name,

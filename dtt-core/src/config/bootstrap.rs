@@ -8,7 +8,7 @@ settings! {
     Topic "bootstrap."
     copy {
         /// A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-        /// failed.
+        /// failed. 0 stops publishing. Protocol version 2 ignores any other value.
         max_bootstrap_records: usize = "5";
         /// Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
         /// that start together meet soon. Each later one is four times longer, up to `max_retry_interval`.
@@ -18,7 +18,7 @@ settings! {
         /// How long to wait for a neighbor after the last dial of a lookup.
         join_confirmation_wait_time: Duration = "500ms";
         /// The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-        /// `max_retry_interval`.
+        /// 5 s, or `max_retry_interval` if that is less.
         discovery_poll_interval: Duration = "2s" within INTERVAL;
         /// The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
         max_retry_interval: Duration = "1min" within INTERVAL;
@@ -27,7 +27,7 @@ settings! {
         address_wait: Duration = "1s";
         /// Whether a node publishes a record as soon as it joins.
         publish_record_on_startup: bool = "true";
-        /// Whether the first lookup starts one minute further back.
+        /// Whether the first lookup starts one minute further back. Protocol version 2 ignores it.
         check_older_records_first_on_startup: bool = "false";
     }
     lend {}

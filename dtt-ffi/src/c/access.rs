@@ -97,7 +97,7 @@ fn invite(topic: *mut dtt_topic_t, role: i32, expires_ms: u64, name: Option<&str
     Ok(())
 }
 
-/// Makes an invitation worthless. Fails if it has been used.
+/// Revokes an invitation. Fails if it has been used.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_cancel_invitation(
     topic: *mut dtt_topic_t,

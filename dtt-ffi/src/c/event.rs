@@ -65,7 +65,7 @@ pub enum dtt_event_kind_t {
     DTT_EVENT_KEY_IN_USE = 7,
     /// Messages of an author are missing here: this node lacked them, and no other member had them. dtt_event_author
     /// has their author, dtt_event_session its session, dtt_event_number the number of the first one, and dtt_event_missed
-    /// says how many. Only private topics have this event.
+    /// says how many. Only version 2 topics have this event.
     DTT_EVENT_MISSED = 8,
     /// The history that the options `delivery.history` and `delivery.history_age` ask for has come. This event comes once,
     /// also if there was no message. It does not come while the topic has no neighbor, nor if neither option is set. A queue

@@ -27,7 +27,7 @@ impl Opaque for dtt_members_t {
     const NAME: &'static str = "dtt_members_t";
 }
 
-/// Lists the other members of a private topic, neighbors or not, as they are now. Free the list with dtt_members_free.
+/// Lists the other members of a version 2 topic, neighbors or not, as they are now. Free the list with dtt_members_free.
 ///
 /// The first call asks the neighbors, who ask theirs, and takes 2 s at most. From then on, the topic follows who comes and goes, and
 /// its queues get DTT_EVENT_MEMBER_JOINED, DTT_EVENT_MEMBER_CHANGED and DTT_EVENT_MEMBER_LEFT. Who leaves is gone at once. Who is

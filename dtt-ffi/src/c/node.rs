@@ -117,7 +117,7 @@ pub unsafe extern "C" fn dtt_node_join_id(
     })
 }
 
-/// Joins a private topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
+/// Joins a version 2 topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
 /// nodes, the topic dials them at once and also looks in the DHT. Otherwise like dtt_node_join. It can also return
 /// DTT_BAD_UTF8.
 #[unsafe(no_mangle)]

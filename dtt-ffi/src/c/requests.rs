@@ -118,7 +118,7 @@ impl Answerer for Function {
     }
 }
 
-/// Asks one member of a private topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
+/// Asks one member of a version 2 topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
 /// if that is DTT_FOREVER. `member` is its id: DTT_ID_LEN bytes. It need not be a neighbor. Nobody else can read request or answer.
 /// Both have at most dtt_topic_max_message_size bytes. Free the answer with dtt_answer_free.
 ///
@@ -234,7 +234,7 @@ pub unsafe extern "C" fn dtt_answer_free(answer: *mut dtt_answer_t) {
     drop(handle::take(answer));
 }
 
-/// Makes the library call a function for each request of another member of a private topic, from now on. This does not keep the topic
+/// Makes the library call a function for each request of another member of a version 2 topic, from now on. This does not keep the topic
 /// open. Another callback replaces the present one, for all handles of the topic. Without one, members that ask get DTT_UNSUPPORTED
 /// after a second.
 ///

@@ -15,7 +15,7 @@ use super::{
 /// Derives the 32-byte encryption seed of a topic's records for one minute (unix time / 60), from the topic's id (32
 /// bytes) and the hash of its secret (32 bytes), and writes it to `seed`. All members must derive the same seed.
 ///
-/// On a private topic the seed holds for half an hour, and `unix_minute` is its first minute. The id and the hash both
+/// On a version 2 topic the seed holds for half an hour, and `unix_minute` is its first minute. The id and the hash both
 /// follow from the name and the secret. The seed also decides where the records stand, and who is let in.
 ///
 /// Several threads of the library may call it at once, once per minute and slot. It must be quick, must not throw, and

@@ -21,7 +21,7 @@ pub(super) fn give(ticket: &Ticket, out: Out<*mut c_char>) {
     out.give_text(ticket.to_text().to_string());
 }
 
-/// Makes the ticket of a new private topic, which nobody can guess. Whoever has the ticket can join with dtt_node_join_ticket.
+/// Makes the ticket of a new version 2 topic, which nobody can guess. Whoever has the ticket can join with dtt_node_join_ticket.
 ///
 /// A ticket is a text that begins with "dtt". It is as secret as a topic's secret: show it only to people who should be
 /// members. People see the `name`, which has no other effect. It has at most 255 bytes and no control characters, and
@@ -39,7 +39,7 @@ pub unsafe extern "C" fn dtt_ticket_create(
     })
 }
 
-/// Makes the ticket of the private topic that dtt_node_join joins by this name and secret. The name has to be UTF-8
+/// Makes the ticket of the version 2 topic that dtt_node_join joins by this name and secret. The name has to be UTF-8
 /// with at most 255 bytes and no control characters, and people see it. Otherwise like dtt_ticket_create. The call
 /// takes some tens of milliseconds, since the secret is stretched. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL,
 /// DTT_BAD_LENGTH, DTT_BAD_UTF8.

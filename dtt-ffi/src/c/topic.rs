@@ -262,7 +262,7 @@ pub unsafe extern "C" fn dtt_topic_wait_joined(
     })
 }
 
-/// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a private topic it follows from the secret, and nobody can get
+/// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a version 2 topic it follows from the secret, and nobody can get
 /// in with it. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_id(
@@ -273,7 +273,7 @@ pub unsafe extern "C" fn dtt_topic_id(
     entry(error, || handle::put(id, &handle::borrow(topic, "topic")?.topic.id().hash(), "id"))
 }
 
-/// The version of the protocol that the topic speaks. It is 2 for a private topic, otherwise 1. 0 if the argument is
+/// The version of the protocol that the topic speaks. It is 2 by default, otherwise 1. 0 if the argument is
 /// not a topic. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_protocol(topic: *const dtt_topic_t) -> u32 {
@@ -285,7 +285,7 @@ pub unsafe extern "C" fn dtt_topic_protocol(topic: *const dtt_topic_t) -> u32 {
     })
 }
 
-/// Makes a ticket for a private topic, which lets others in without its name and secret; see dtt_ticket_create.
+/// Makes a ticket for a version 2 topic, which lets others in without its name and secret; see dtt_ticket_create.
 ///
 /// With `addresses` it names this node, and up to 7 of its neighbors, and where they can be reached now. Whoever joins
 /// with the ticket dials them at once and also looks in the DHT. The option `address_hints` limits which addresses of

@@ -192,7 +192,7 @@ impl RawTopic {
         run(cancel, async move { topic.cancel_invitation_by_handle(&digits).await }).await
     }
 
-    /// Makes an invitation worthless.
+    /// Revokes an invitation.
     pub async fn cancel_invitation(&self, invitation: RawTicket, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let (topic, invitation) = (self.topic.get()?, invitation.parse()?);
         run(cancel, async move { topic.cancel_invitation(&invitation).await }).await

@@ -135,7 +135,7 @@ pub enum Event {
         /// Its id.
         peer: NodeId,
     },
-    /// Messages of an author are missing here: this node lacked them, and no other member had them. Only private topics
+    /// Messages of an author are missing here: this node lacked them, and no other member had them. Only version 2 topics
     /// have this event.
     Missed {
         /// The id of the node that wrote them.

@@ -84,7 +84,7 @@ impl Record for DhtConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct BootstrapConfig {
     /// A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
-    /// failed. Default: 5.
+    /// failed. 0 stops publishing. Protocol version 2 ignores any other value. Default: 5.
     #[uniffi(default = None)]
     pub max_bootstrap_records: Option<u32>,
     /// Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
@@ -98,8 +98,8 @@ pub struct BootstrapConfig {
     /// How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
     #[uniffi(default = None)]
     pub join_confirmation_wait_time: Option<Millis>,
-    /// The maximum delay after a lookup that found records but no reachable peer. It doubles up to
-    /// `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
+    /// The maximum delay after a lookup that found records but no reachable peer. It doubles up to 5 s, or
+    /// `maxRetryInterval` if that is less. Default: 2s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub discovery_poll_interval: Option<Millis>,
     /// The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
@@ -113,7 +113,7 @@ pub struct BootstrapConfig {
     /// Whether a node publishes a record as soon as it joins. Default: true.
     #[uniffi(default = None)]
     pub publish_record_on_startup: Option<bool>,
-    /// Whether the first lookup starts one minute further back. Default: false.
+    /// Whether the first lookup starts one minute further back. Protocol version 2 ignores it. Default: false.
     #[uniffi(default = None)]
     pub check_older_records_first_on_startup: Option<bool>,
 }

@@ -19,7 +19,7 @@ pub struct NodeId {
     pub hex: String,
 }
 
-/// A topic's id, as 64 hexadecimal digits. On a private topic it follows from the secret, and nobody can get in with it. On
+/// A topic's id, as 64 hexadecimal digits. On a version 2 topic it follows from the secret, and nobody can get in with it. On
 /// a topic of protocol version 1 it follows from the name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, uniffi::Record)]
 #[uniffi::export(Display)]

@@ -96,7 +96,7 @@ impl RawNode {
             .await
     }
 
-    /// Joins a private topic by a ticket.
+    /// Joins a version 2 topic by a ticket.
     pub async fn join_ticket(
         &self,
         ticket: RawTicket,
@@ -199,7 +199,7 @@ impl RawNode {
         }
     }
 
-    /// `id` is for the trial of a rotation. Only the engine knows the id of a private topic that is joined by its name.
+    /// `id` is for the trial of a rotation. Only the engine knows the id of a version 2 topic that is joined by its name.
     async fn open<J: Future<Output = dtt_core::Result<Topic>> + Send>(
         &self,
         id: dtt_core::TopicId,

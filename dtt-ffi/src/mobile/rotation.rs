@@ -14,7 +14,7 @@ use super::{
 
 /// Derives the encryption seed of a topic's records for one minute, instead of the default rotation.
 ///
-/// On a private topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
+/// On a version 2 topic a seed holds for half an hour, and the minute is its first one. There the seed also decides where the
 /// records stand and who is let in.
 ///
 /// All members of a topic must derive the same seed. Several threads of the library may call it at once, once per
@@ -25,7 +25,7 @@ pub trait SecretRotation: Send + Sync {
     /// Both the hash and the seed are secrets. If a rotation fails, its topic is closed.
     ///
     /// Joining first tries the rotation with a hash of zeros. If it fails, joining fails with the same reason. If a
-    /// private topic is joined by its name, this first call gets the id that follows from the name alone.
+    /// version 2 topic is joined by its name, this first call gets the id that follows from the name alone.
     fn derive(&self, topic: TopicId, unix_minute: u64, secret_hash: Vec<u8>) -> Result<Vec<u8>, RotationError>;
 }
 

@@ -1,4 +1,4 @@
-//! Tickets, which let others into a private topic without its name and secret.
+//! Tickets, which let others into a version 2 topic without its name and secret.
 
 use std::{fmt, sync::Arc};
 

@@ -36,7 +36,7 @@ extension SecretKey {
 }
 
 extension TopicId {
-    /// The id of the topic of protocol version 1 with this name. The id of a private topic follows from its secret:
+    /// The id of the topic of protocol version 1 with this name. The id of a version 2 topic follows from its secret:
     /// ``Topic/id``.
     public init(name: String) {
         self.init(name: Data(name.utf8))

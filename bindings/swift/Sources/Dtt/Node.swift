@@ -49,7 +49,7 @@ public final class Node: Sendable {
 
     /// Joins a topic by its name and a secret that its members share, both as UTF-8.
     ///
-    /// The topic is private, unless its option `protocol` is `v1`. The secret of a private topic is stretched first, which
+    /// The topic is private, unless its option `protocol` is `v1`. The secret of a version 2 topic is stretched first, which
     /// takes some tens of milliseconds.
     ///
     /// It returns at once, and the topic looks for neighbors in the background: see ``Topic/joined(within:)``. With a
@@ -103,7 +103,7 @@ public final class Node: Sendable {
         return topic
     }
 
-    /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
+    /// Joins a version 2 topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
     /// at once, and also looks in the DHT. Otherwise like `join` by name.
     ///
     /// For a managed topic, `access` names further sources of the access list: a shared folder, or a member that restores a lost list.

@@ -8,9 +8,9 @@ import Foundation
 /// nowhere, and an identical payload within about 90 s is dropped.
 public final class Topic: Sendable {
     private let raw: RawTopic
-    /// The topic's id. On a private topic it follows from the secret, and nobody can get in with it.
+    /// The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it.
     public let id: TopicId
-    /// The version of the protocol that the topic speaks: `v2` for a private topic.
+    /// The version of the protocol that the topic speaks: `v2` by default.
     public let `protocol`: ProtocolVersion
     /// The most bytes that `broadcast(_:)` takes: `maxPayload` of ``DeliveryConfig``, which is 1,048,576 by
     /// default. On a topic of protocol version 1 it is what one gossip message carries, 4,057 by default.
@@ -349,7 +349,7 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.cancelInvitationByHandle(digits: handle, cancel: $0) }
     }
 
-    /// Makes an invitation worthless. Fails if it has been used.
+    /// Revokes an invitation. Fails if it has been used.
     public func cancelInvitation(_ invitation: Ticket) async throws {
         try await native { [raw] in try await raw.cancelInvitation(invitation: invitation, cancel: $0) }
     }

@@ -18,7 +18,7 @@ public fun NodeId.Companion.ofSecretKey(key: SecretKey): NodeId = native { nodeI
 public val TopicId.bytes: ByteArray get() = native { topicIdBytes(this) }
 
 /**
- * The id of the topic of protocol version 1 with this name. The id of a private topic follows from its secret:
+ * The id of the topic of protocol version 1 with this name. The id of a version 2 topic follows from its secret:
  * [Topic.id].
  */
 public fun TopicId.Companion.ofName(name: String): TopicId = topicIdOfName(utf8("name", name))

@@ -33,7 +33,7 @@ public sealed class NodeForJava {
         timeout: Duration? = null,
     ): CompletableFuture<Topic> = future { node.join(name, secret, timeout?.toKotlinDuration(), config, rotation) }
 
-    /** Joins a private topic by a ticket. */
+    /** Joins a version 2 topic by a ticket. */
     @SinceKotlin("99.0") @JvmName("join") @JvmOverloads
     public fun joinForJava(
         ticket: Ticket,

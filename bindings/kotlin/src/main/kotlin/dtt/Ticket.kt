@@ -5,7 +5,7 @@ package dtt
 import java.util.concurrent.CompletableFuture
 
 /**
- * A ticket for a private topic. It lets a program in without the topic's name and secret.
+ * A ticket for a version 2 topic. It lets a program in without the topic's name and secret.
  *
  * It is as secret as the secret. So printing it, or something that contains it, does not show it. To invite a member,
  * send its [text].

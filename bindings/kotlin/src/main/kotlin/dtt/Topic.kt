@@ -20,14 +20,14 @@ public class Topic internal constructor(
     /** The open topics of the node. */
     private val open: MutableMap<TopicId, RawTopic>,
 ) : TopicForJava(), AutoCloseable {
-    /** The topic's id. On a private topic it follows from the secret, and nobody can get in with it. */
+    /** The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it. */
     public val id: TopicId = raw.id()
 
     init {
         open[id] = raw
     }
 
-    /** The version of the protocol that the topic speaks: `V2` for a private topic. */
+    /** The version of the protocol that the topic speaks: `V2` by default. */
     public val protocol: ProtocolVersion = raw.protocol()
 
     /**
@@ -260,7 +260,7 @@ public class Topic internal constructor(
     /** Like [cancelInvitation], by [OpenInvitation.handle]. */
     public suspend fun cancelInvitationByHandle(handle: String): Unit = native { raw.cancelInvitationByHandle(wellFormed("handle", handle), null) }
 
-    /** Makes an invitation worthless. Fails if it has been used. */
+    /** Revokes an invitation. Fails if it has been used. */
     public suspend fun cancelInvitation(invitation: Ticket): Unit = native { raw.cancelInvitation(invitation, null) }
 
     /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. Each gets the [name]; an empty one deletes it. */

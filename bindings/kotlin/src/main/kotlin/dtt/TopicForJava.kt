@@ -54,7 +54,7 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("cancelInvitationByHandle")
     public fun cancelInvitationByHandleForJava(handle: String): CompletableFuture<Void?> = done { topic.cancelInvitationByHandle(handle) }
 
-    /** Makes an invitation worthless. Fails if it has been used. */
+    /** Revokes an invitation. Fails if it has been used. */
     @SinceKotlin("99.0") @JvmName("cancelInvitation")
     public fun cancelInvitationForJava(invitation: Ticket): CompletableFuture<Void?> = done { topic.cancelInvitation(invitation) }
 

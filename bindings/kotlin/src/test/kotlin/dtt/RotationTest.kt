@@ -47,7 +47,7 @@ class RotationTest {
     }
 
     @Test
-    fun `on a private topic others do not even find them`(): Unit = live {
+    fun `on a version 2 topic others do not even find them`(): Unit = live {
         val alice = node()
         val bob = node()
         val rotation = Hourly("hers")
