@@ -106,7 +106,7 @@ async fn a_log_is_shared_by_topics_and_by_no_other_process() {
 
     let other = crate::common::node(&testnet).await;
     let error = other.join("one", SECRET, options(&testnet, Some(&path))).await.unwrap_err().to_string();
-    assert!(error.contains("another node of this process has the topic's log in it"), "{error}");
+    assert!(error.contains("another node of this process has the topic's log in it; close that"), "{error}");
 
     let refused = |path: PathBuf| {
         let (node, testnet) = (&node, &testnet);

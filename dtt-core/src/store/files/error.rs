@@ -69,7 +69,8 @@ impl StoreError {
     }
 
     pub(crate) fn in_use() -> Self {
-        Self::Other("another node of this process has the topic's log in it; each needs a file of its own".to_owned())
+        let advice = "close that node's topic first, or give each node a file of its own";
+        Self::Other(format!("another node of this process has the topic's log in it; {advice}"))
     }
 }
 
