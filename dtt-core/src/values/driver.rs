@@ -61,7 +61,7 @@ impl Values {
 
     /// `None` if the disk does not take the changes.
     async fn flush(&self, serial: u64) -> Option<u64> {
-        if self.delivery.log.as_ref()?.flush().await.is_ok() {
+        if self.delivery.log.as_ref()?.flush_values().await.is_ok() {
             return Some(serial);
         }
         // A log that is closing fails at once, and this task has to let the others run.

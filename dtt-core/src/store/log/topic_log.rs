@@ -403,8 +403,21 @@ impl Log {
 
     /// Like `flush`, but ignores failures of the first `commits` commits.
     async fn flush_after(&self, commits: u64) -> Result<()> {
-        let (last, mut status) = (self.last(), self.status());
         self.work.notify_one();
+        self.written_after(commits).await
+    }
+
+    /// Like `flush`, but asks for no further commit if the one in progress has all values.
+    pub(crate) async fn flush_values(&self) -> Result<()> {
+        if !self.lock().values.unwritten.is_empty() {
+            return self.flush().await;
+        }
+        let commits = self.status.borrow().commits;
+        self.written_after(commits).await
+    }
+
+    async fn written_after(&self, commits: u64) -> Result<()> {
+        let (last, mut status) = (self.last(), self.status());
         let last_value = self.lock().values.serial;
         let is_written = |it: &Status| it.on_disk >= last && it.values_on_disk >= last_value;
         let is_over = |it: &Status| is_written(it) || it.is_closed || it.commits > commits && it.failure.is_some();

@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::FutureExt;
+
 use super::{
     journal::OnDisk,
     recovery::Recovery,
@@ -62,7 +64,12 @@ impl Writer {
                 None => self.idle().await,
             }
             let writer = self.clone();
-            if task::blocking(move || writer.step()).await.is_none() {
+            let step = move || {
+                // This step does all that was asked for so far, which would otherwise cause a second flush.
+                writer.log.work.notified().now_or_never();
+                writer.step();
+            };
+            if task::blocking(step).await.is_none() {
                 return;
             }
         }

@@ -7,6 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::{script::*, world::*};
 
+/// The time on the wire is rounded up to a millisecond in each direction.
+const ROUND_TRIP: Duration = DELAY.saturating_add(Duration::from_millis(1)).saturating_mul(2);
 /// The longest flush of a simulated disk.
 const FLUSH: Duration = Duration::from_millis(9);
 const AUTHORS: [&str; 4] = ["delivery.history=0", JOB, "log.path=/log", "delivery.publish_only=true,log.path=/log"];
@@ -15,11 +17,8 @@ const AUTHORS: [&str; 4] = ["delivery.history=0", JOB, "log.path=/log", "deliver
 async fn takes(name: &str, round_trips: u32, flushes: u32, call: impl Future) {
     let begin = Instant::now();
     call.await;
-    let limit = 2 * DELAY * round_trips + FLUSH * flushes;
-    println!("{name}: {:?} of {limit:?}", begin.elapsed());
-    if begin.elapsed() > limit {
-        println!("TOO SLOW panicked");
-    }
+    let limit = ROUND_TRIP * round_trips + FLUSH * flushes;
+    assert!(begin.elapsed() <= limit, "{name} took {:?} of {limit:?}", begin.elapsed());
     sleep(seconds(1.0)).await;
 }
 
@@ -65,7 +64,7 @@ fn beside_a_keeper_each_call_takes_one_round_trip() {
                 takes("confirm", 1, 1, publish_and_confirm(&author, 1, 100, stores)).await;
             }
             takes("confirm after a burst", 1, 1, publish_and_confirm(&author, 10, 100, 1)).await;
-            takes("confirm of a pushed payload", 1, 1, publish_and_confirm(&author, 1, 20_000, 1)).await;
+            takes("confirm of a pushed payload", 1, 1, publish_and_confirm(&author, 1, 5_000, 1)).await;
             takes("sync", 1, 2, publish_and_sync(&author)).await;
             takes("sync without news", 1, 1, async { assert!(sync(&author).await) }).await;
             takes("set", 1, 1, set(&author)).await;

@@ -54,16 +54,15 @@ fn a_reading_costs_the_same_among_five_leaves_and_among_a_hundred() {
             for reading in [Reading::Message, Reading::Value] {
                 let [visits, polls, flushed] = cost(&machine, &leaves[0], reading).await;
                 println!("{count} leaves, {reading:?}: {visits} visits, {polls} polls, {flushed} writes");
-                if flushed != READINGS {
-                    println!("FLUSH panicked");
-                }
-                costs.extend([visits, polls]);
+                // The database file is also flushed when it grows.
+                assert!((READINGS..=READINGS + 2).contains(&flushed));
+                costs.push((visits, polls));
             }
         }
-        let (few, many) = costs.split_at(costs.len() / 2);
-        for (few, many) in few.iter().zip(many) {
-            // One visit of each leaf for each reading would add 1,900.
-            assert!(*few > 0 && *many <= few + 10 * READINGS, "{costs:?}");
+        let (among_few, among_many) = costs.split_at(2);
+        for ((visits, polls), (more_visits, more_polls)) in among_few.iter().zip(among_many) {
+            // One step for each leaf and reading would add 1,900. The leaves' own timers add some polls.
+            assert!(*visits > 0 && *more_visits <= visits + READINGS && *more_polls < polls + 500, "{costs:?}");
         }
     });
 }
