@@ -151,7 +151,7 @@ impl Link {
     /// Skips an application message for a lagging peer. The last skipped one is sent when it recovers, so that it sees the gap
     /// without Haves.
     pub(super) fn skip(&mut self, message: Bytes) {
-        self.last_skipped = Some(message).filter(|_| self.flow == Flow::Blocking);
+        self.last_skipped = (self.flow == Flow::Blocking).then_some(message);
     }
 
     /// Watches the connection, since the peer is a neighbor now. If the connection is gone already, the link dials, and

@@ -200,7 +200,7 @@ pub unsafe extern "C" fn dtt_topic_access(
         let (roles, list) = (handle::room(roles, capacity, "roles")?, topic.topic.access()?);
         let removed = list.removed.iter().map(|id| (id, dtt_role_t::DTT_ROLE_REMOVED as u8));
         let entries = list.members.iter().map(|(id, role)| (id, *role as u8)).chain(removed);
-        for ((id, role), entry) in ids.chunks_exact_mut(DTT_ID_LEN).zip(roles).zip(entries) {
+        for ((id, role), entry) in ids.as_chunks_mut::<DTT_ID_LEN>().0.iter_mut().zip(roles).zip(entries) {
             id.copy_from_slice(entry.0.as_bytes());
             *role = entry.1;
         }

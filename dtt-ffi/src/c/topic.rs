@@ -182,7 +182,8 @@ pub unsafe extern "C" fn dtt_topic_join_peers(
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?;
         let ids = handle::bytes(ids, count.saturating_mul(DTT_ID_LEN), "ids")?;
-        let peers: Result<Vec<EndpointId>, _> = ids.chunks_exact(DTT_ID_LEN).map(parse::endpoint_id).collect();
+        let peers: Result<Vec<EndpointId>, _> =
+            ids.as_chunks::<DTT_ID_LEN>().0.iter().map(|id| parse::endpoint_id(id)).collect();
         let peers = peers?;
         Ok(topic.run(ids, |topic| async move { topic.join_peers(peers).await })??)
     })
@@ -228,7 +229,7 @@ pub unsafe extern "C" fn dtt_topic_neighbors(
         let (topic, count) = (handle::borrow(topic, "topic")?, Out::new(count, "count")?);
         let room = handle::room(ids, capacity.saturating_mul(DTT_ID_LEN), "ids")?;
         let neighbors = topic.topic.neighbors();
-        for (place, neighbor) in room.chunks_exact_mut(DTT_ID_LEN).zip(&neighbors) {
+        for (place, neighbor) in room.as_chunks_mut::<DTT_ID_LEN>().0.iter_mut().zip(&neighbors) {
             place.copy_from_slice(neighbor.as_bytes());
         }
         count.set(neighbors.len());

@@ -147,7 +147,7 @@ impl PeerPolicy {
             }
             Input::Record(record) if record.publisher != self.me => {
                 let known = self.shown.iter().any(|seen| seen.publisher == record.publisher);
-                self.shown.extend(Some(record).filter(|_| !known));
+                self.shown.extend((!known).then_some(record));
             }
             Input::LookupDone { .. } => self.lookup_done(now),
             Input::StoreDone { stored, .. } => self.store_done(now, stored),

@@ -211,7 +211,7 @@ fn nodes<const IP: usize, const LEN: usize>(compact: &[u8], from: SocketAddr) ->
         let is_node = !is_mapped && !ip.is_unspecified() && !ip.is_multicast() && ip != IpAddr::V4(Ipv4Addr::BROADCAST);
         (is_node && address.port() != 0 && (is_local(from.ip()) || !is_local(ip))).then_some((Id(*id), address))
     };
-    compact.chunks_exact(LEN).take(MAX_NAMED).filter_map(read).collect()
+    compact.as_chunks::<LEN>().0.iter().take(MAX_NAMED).filter_map(|node| read(node)).collect()
 }
 
 fn socket_address(bytes: &[u8]) -> Option<SocketAddr> {

@@ -284,9 +284,9 @@ fn parse_definition(bytes: &[u8]) -> Option<Tree> {
     let is_set = |at: usize| bytes.get(at).is_some_and(|flag| *flag != 0);
     Some(Tree {
         length: u64::from_le_bytes(array_at(bytes, 1)?),
-        root: Some(root_at(bytes, 10)?).filter(|_| is_set(9)),
-        key_size: Some(u32_at(bytes, 43)?).filter(|_| is_set(42)),
-        value_size: Some(u32_at(bytes, 48)?).filter(|_| is_set(47)),
+        root: is_set(9).then_some(root_at(bytes, 10)?),
+        key_size: is_set(42).then_some(u32_at(bytes, 43)?),
+        value_size: is_set(47).then_some(u32_at(bytes, 48)?),
     })
 }
 

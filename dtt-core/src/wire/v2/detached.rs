@@ -62,7 +62,7 @@ impl Detached {
 
     /// Whether this is the piece with this number. The hashes have been verified.
     pub fn has_piece(&self, hashes: &[u8], number: usize, piece: &[u8]) -> bool {
-        let expected = hashes.chunks_exact(32).nth(number);
+        let expected = hashes.as_chunks::<32>().0.get(number);
         let before = (number * Self::PIECE) as u64;
         let length = self.length.saturating_sub(before).min(Self::PIECE as u64);
         piece.len() as u64 == length && expected == Some(blake3::hash(piece).as_bytes())

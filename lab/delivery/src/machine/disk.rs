@@ -177,7 +177,7 @@ impl Disk {
     /// Flips a bit in the middle of a long run of ciphertext, which is the content of a message.
     pub(crate) fn flip_bit(&mut self, path: &Path) {
         let is_ciphertext = |window: &[u8]| !window.windows(2).any(|pair| pair == [0, 0]);
-        let windows = self.read(path).unwrap_or_default().chunks_exact(512).enumerate();
+        let windows = self.read(path).unwrap_or_default().as_chunks::<512>().0.iter().map(|it| &it[..]).enumerate();
         if let Some((window, _)) = windows.filter(|(_, window)| is_ciphertext(window)).choose(&mut rand::rng()) {
             self.flip_bit_at(path, window * 512 + 256);
         }

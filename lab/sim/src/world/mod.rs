@@ -434,7 +434,7 @@ impl<'a> World<'a> {
 /// Stands in for the hash of a message: as good as random, and cheap.
 fn message_hash(number: u64) -> MessageHash {
     let mut hash = [0; 32];
-    for (part, chunk) in hash.chunks_exact_mut(8).enumerate() {
+    for (part, chunk) in hash.as_chunks_mut::<8>().0.iter_mut().enumerate() {
         chunk.copy_from_slice(&mix(&[number, part as u64]).to_le_bytes());
     }
     hash
