@@ -119,14 +119,16 @@ link_libdtt() {
 # in .so on macOS, too.
 python_package() {
   [ -f "$1/lib_dtt.$shared_suffix" ] || { echo "$1/lib_dtt.$shared_suffix is missing: cargo build --lib" >&2; return 1; }
-  rm -rf "$2" && mkdir -p "$2" && cp -R python/dtt "$2/dtt" && cp "$1/lib_dtt.$shared_suffix" "$2/dtt/_dtt.abi3.so"
+  rm -rf "$2" && mkdir -p "$2" && cp -R python/dtt "$2/dtt" && cp "$1/lib_dtt.$shared_suffix" "$2/dtt/_dtt.abi3.so" || return
+  # With PYTHONDONTWRITEBYTECODE, each of the tests' many processes would compile the package again.
+  python3 -m compileall -q "$2/dtt"
 }
 
 # python_environment FOLDER REQUIREMENT ...: a virtual environment, made anew if the requirements have changed.
 python_environment() {
   local venv=$1; shift
   [ "$(cat "$venv/wanted" 2>/dev/null)" != "$*" ] || return 0
-  python3 -m venv --clear "$venv" && "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "$@" &&
+  python3 -m venv --clear "$venv" && "$venv/bin/python" -m pip install --quiet --disable-pip-version-check "$@" &&
     echo "$*" >"$venv/wanted"
 }
 
