@@ -22,6 +22,7 @@ use crate::{
     base::{
         connection::{Connection, SendStream},
         overload::timeout_in_steps,
+        probe,
         time::{Instant, sleep, timeout_at},
     },
     peers::{
@@ -154,7 +155,8 @@ impl Exchange {
             }
         };
         self.count = self.count.saturating_add(1);
-        if frame.is_some() && self.count >= self.policy.max_frames {
+        let limit = self.policy.max_frames.map(|frames| probe::limit("response_frames", frames));
+        if frame.is_some() && limit.is_some_and(|limit| self.count >= limit) {
             return Err(StreamError::Refused("the response has too many frames"));
         }
         Ok(frame.map(|frame| (frame.freeze(), self)))

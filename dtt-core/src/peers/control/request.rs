@@ -68,8 +68,8 @@ impl<R: FrameRequest> ControlRequest for R {
 pub(crate) struct Policy {
     /// The largest frame of the response. `None` stands for the size of a gossip message.
     pub(crate) max_frame: Option<usize>,
-    /// A response has fewer frames than this.
-    pub(crate) max_frames: usize,
+    /// A response has fewer frames than this, if it has a limit.
+    pub(crate) max_frames: Option<usize>,
     /// The largest frame that follows the request.
     pub(crate) max_follow_up: usize,
     /// How long the client waits for the peer to allow another stream.
@@ -89,7 +89,7 @@ pub(crate) struct Policy {
 impl Policy {
     pub(crate) const DEFAULT: Self = Self {
         max_frame: Some(MAX_REQUEST),
-        max_frames: 1 << 17,
+        max_frames: Some(1 << 17),
         max_follow_up: MAX_REQUEST,
         open_timeout: timers::FRAME_TIMEOUT,
         frame_timeout: timers::FRAME_TIMEOUT,

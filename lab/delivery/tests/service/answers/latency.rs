@@ -118,3 +118,18 @@ fn a_newcomer_waits_for_no_timer() {
         }
     });
 }
+
+#[test]
+fn a_watch_outlasts_the_limit_on_the_frames_of_other_responses() {
+    simulate(async |mut world| {
+        world.next_machine().0.set_limits([("response_frames", 10)].into());
+        let keeper = settled_keeper(&mut world).await;
+        let author = world.peer().await.meet_with(&keeper, with_options(JOB)).await;
+        set(&author).await;
+        sleep(seconds(10.0)).await;
+        for _ in 0..15 {
+            takes("confirm", 1, 1, publish_and_confirm(&author, 1, 100, 1)).await;
+            takes("set", 1, 1, set(&author)).await;
+        }
+    });
+}
