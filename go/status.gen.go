@@ -36,8 +36,8 @@ const (
 	ErrLost Status = 14
 	// The library panicked. The message is the panic's text. Nothing else is affected. Please report it.
 	ErrPanic Status = 100
-	// This process was forked from one that used the library. The child cannot use the parent's handles or threads; start
-	// the library in the child only if the parent never did, or use exec.
+	// This process was forked from one in which the library had started threads, as for a node or a testnet. The child has
+	// none of them: fork before that, or use exec.
 	ErrForked Status = 101
 	// A pointer is NULL and must not be.
 	ErrNull Status = 103
