@@ -284,7 +284,11 @@ func endProcess(_ id: String, _ how: String) async {
         let testnet = try await Testnet(nodes: 2)
         let lines = AsyncStream<String> { stream in
             Thread.detachNewThread {
-                while let line = readLine() { stream.yield(line) }
+                while let line = readLine() {
+                    stream.yield(line)
+                    // A thread in readLine holds the lock of stdin, for which glibc's exit waits.
+                    if line.split(separator: " ").dropFirst().first == "end" { break }
+                }
                 stream.finish()
             }
         }
