@@ -29,11 +29,11 @@ fn more(receiver: mpsc::UnboundedReceiver<Bytes>) -> FollowUp {
 
 #[tokio::test(start_paused = true)]
 async fn a_dozen_members_share_their_uplinks() {
-    for round in 0..5 {
-        let network = Network::new(12, 5, |_| 2_500_000.0);
+    for seed in 0..5 {
+        let network = Network::seeded(seed, MIB, 12, 5, |_| 2_500_000.0);
         let times = network.spread(MIB).await;
         let sent: Vec<u64> = network.uplinks.iter().map(|uplink| uplink.sent.get() * 100 / MIB as u64).collect();
-        println!("round {round}: {:?} to {:?}, {sent:?} % sent", times[0], times[10]);
+        println!("seed {seed}: {:?} to {:?}, {sent:?} % sent", times[0], times[10]);
         // Once over an uplink takes 419 ms.
         assert!(times[10] < Duration::from_millis(1250), "{times:?}");
     }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use futures_util::stream::FuturesUnordered;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::*;
 use crate::base::time::sleep_until;
@@ -68,10 +69,16 @@ impl Network {
 
     /// `max`: the largest payload. `rate`: bytes per second of each uplink.
     pub(super) fn limited(max: usize, count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
+        Self::seeded(0, max, count, degree, rate)
+    }
+
+    /// The seed decides the topology.
+    pub(super) fn seeded(seed: u64, max: usize, count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed);
         let mut neighbors = vec![Vec::new(); count];
         // A ring, and random chords, as far as each member has capacity.
         let ring = (0..count).map(|at| (at, (at + 1) % count));
-        let chords = std::iter::repeat_with(|| (rand::random_range(0..count), rand::random_range(0..count)));
+        let chords = std::iter::repeat_with(|| (rng.random_range(0..count), rng.random_range(0..count)));
         for (one, other) in ring.chain(chords.take(count * count)) {
             let has_capacity = neighbors[one].len() < degree && neighbors[other].len() < degree;
             if one != other && has_capacity && !neighbors[one].contains(&other) {
