@@ -6,9 +6,9 @@ use iroh_gossip::proto::DeliveryScope;
 
 use super::gate::{AuthorKeys, of_log};
 use crate::{
-    base::{ids::SessionId, ranges::Ranges},
+    base::{ids::SessionId, probe, ranges::Ranges},
     events::{Event, Events, Gap, Queue},
-    store::{Batch, Damaged, Entry, Log, LogReader, Stored},
+    store::{Batch, Damaged, Entry, Log, LogIndex, LogReader, Stored},
 };
 
 /// Whether the log does not record this kind of event.
@@ -161,10 +161,9 @@ impl Reader {
         for (position, entry) in entries {
             match entry {
                 Some(Entry::Message(message)) => {
-                    message
-                        .id()
-                        .into_iter()
-                        .for_each(|(session_id, number)| _ = self.seen.entry(session_id).or_default().insert(number));
+                    if let Some((session_id, number)) = message.id() {
+                        self.seen.entry(session_id).or_default().insert(number);
+                    }
                     let replayed = message.replayed || self.stored.is_old(position);
                     events.extend(of_log(Stored { replayed, ..message }, position, &self.keys).map(Event::Received));
                 }
@@ -180,9 +179,20 @@ impl Reader {
                 None => events.push(Event::Lagged(None)),
             }
         }
+        self.forget_sessions();
         self.position = reached;
         self.damaged.extend(damaged);
         self.push(&events).await.map(|()| true)
+    }
+
+    /// A session that the log has forgotten has no tombstone. Waiting until half are forgotten takes constant time for each.
+    fn forget_sessions(&mut self) {
+        self.log.inspect(&mut |held| {
+            if self.seen.len() > 2 * held.sessions.len() {
+                probe::reached("reader_forgot_sessions");
+                self.seen.retain(|id, _| held.sessions.contains_key(id));
+            }
+        });
     }
 
     /// Delivers damaged messages that were fetched again. They carry the current cursor, since their own would rewind the application.

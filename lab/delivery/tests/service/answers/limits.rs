@@ -85,3 +85,19 @@ fn wrong_clocks_slow_readers_and_pauses_do_not_change_what_a_full_log_retains() 
         }
     });
 }
+
+#[test]
+fn a_subscriber_with_a_cursor_forgets_the_sessions_that_its_log_has_forgotten() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        machine.network.set_limits([("empty_sessions", 1)].into());
+        let keeper = restart(&machine, &Ticket::random(), with_options("log.path=/log,log.size=5000")).await;
+        let mut events = keeper.subscribe_after(0).await;
+        for number in 0..10 {
+            run_job(world.peer().await, &keeper, number, 3000).await;
+            receives(&mut events, number..number + 1).await;
+            sleep(seconds(10.0)).await;
+        }
+        assert!(machine.network.reached().contains_key("reader_forgot_sessions"));
+    });
+}
