@@ -38,6 +38,7 @@ pub(crate) mod refusal;
 pub(crate) mod simulation;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub mod sync;
+pub(crate) mod sync_report;
 #[cfg(feature = "net")]
 #[cfg_attr(target_family = "wasm", path = "page/task.rs")]
 pub(crate) mod task;

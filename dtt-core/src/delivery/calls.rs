@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Mutex};
 use tokio::sync::oneshot;
 
 use super::replica::CallId;
-use crate::base::sync::Unpoisoned;
+use crate::base::{sync::Unpoisoned, sync_report::SyncOutcome};
 
 #[derive(Debug, Default)]
 pub(super) struct Calls(Mutex<State>);
@@ -13,11 +13,11 @@ pub(super) struct Calls(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     count: u64,
-    open: BTreeMap<CallId, oneshot::Sender<bool>>,
+    open: BTreeMap<CallId, oneshot::Sender<SyncOutcome>>,
 }
 
 impl Calls {
-    pub(super) fn begin(&self) -> (CallId, oneshot::Receiver<bool>) {
+    pub(super) fn begin(&self) -> (CallId, oneshot::Receiver<SyncOutcome>) {
         let mut state = self.0.lock().unpoisoned();
         let (sender, answer) = oneshot::channel();
         state.count += 1;
@@ -27,7 +27,7 @@ impl Calls {
     }
 
     /// Ends a call. `None` if it has ended already.
-    pub(super) fn end(&self, call: CallId) -> Option<oneshot::Sender<bool>> {
+    pub(super) fn end(&self, call: CallId) -> Option<oneshot::Sender<SyncOutcome>> {
         self.0.lock().unpoisoned().open.remove(&call)
     }
 }

@@ -22,13 +22,14 @@ use tracing::Instrument;
 
 use super::{
     client::{Client, Fetched},
-    replica::{Action, Arrival, CallId, Output, Replica, SearchEvent, TaskId, Verified},
+    replica::{Action, Arrival, CallId, Departure, Output, Replica, SearchEvent, TaskId, Verified},
     service::Delivery,
     timers,
 };
 use crate::{
     base::{
         ids::PeerId,
+        sync_report::SyncOutcome,
         task::{self, JoinHandle},
         time::{Timer, timeout},
     },
@@ -70,7 +71,7 @@ pub(crate) struct DeliveryDriver {
     incomplete_of: HashMap<PeerId, usize>,
     fetches: u64,
     /// Calls that end once the events before them are delivered.
-    answers: Vec<(CallId, bool)>,
+    answers: Vec<(CallId, SyncOutcome)>,
     timer: Timer,
     /// Whether so many pushed payloads wait for neighbors that fetch them that no more are taken.
     is_full: bool,
@@ -138,23 +139,31 @@ impl DeliveryDriver {
 
     pub(crate) fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
         let id = *peer.as_bytes();
-        let Control { peers, auth, .. } = &self.control;
         if is_neighbor {
             self.forward_if_needed();
             let kind = self.neighborhood.borrow().kind_of(peer);
             self.apply(|replica| {
-                replica.set_neighbor(id, true);
+                replica.add_neighbor(id);
                 replica.set_kind(id, kind);
             });
-        } else if peers.is_responsive(peer) && !auth.has_left(&id) {
-            self.apply(|replica| replica.note_eviction(id));
         } else {
-            self.apply(|replica| replica.set_neighbor(id, false));
-            if peers.is_lost(peer) {
-                self.apply(|replica| replica.note_dead(id));
-            }
+            let departure = self.departure_of(peer);
+            self.apply(|replica| replica.remove_neighbor(id, departure));
         }
         self.delivery.publish_links();
+    }
+
+    fn departure_of(&self, peer: &EndpointId) -> Departure {
+        let Control { peers, auth, .. } = &self.control;
+        if auth.has_left(peer.as_bytes()) {
+            Departure::Left
+        } else if peers.is_responsive(peer) {
+            Departure::Evicted
+        } else if peers.is_lost(peer) {
+            Departure::Dead
+        } else {
+            Departure::Disconnected
+        }
     }
 
     fn follow_neighborhood(&self) {

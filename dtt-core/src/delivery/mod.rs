@@ -47,8 +47,8 @@ pub(crate) use self::{
     gate::{Authors, Gate, Standing},
     payloads::inline,
     publisher::Publisher,
-    replica::{OnPartial, SearchEvent},
+    replica::{Purpose, SearchEvent},
     response_timer::ResponseTimer,
     service::Delivery,
 };
-pub(crate) use replica::{Demand, LinkView, OpenLink, Outbox, Stamp};
+pub(crate) use replica::{Demand, LinkView, OpenLink, Outbox, Stamp, confirmation};

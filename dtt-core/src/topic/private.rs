@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     access::{Access, AccessState},
-    base::{error::Result, task, time::timeout},
+    base::{error::Result, sync_report::SyncOutcome, task, time::timeout},
     delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent},
     discovery::findings::Findings,
     events::Event,
@@ -170,14 +170,16 @@ impl Outbound for Features {
         self.values.fill_stats(stats);
     }
 
-    fn sync(&self) -> BoxFuture<'_, (Outbox, bool)> {
+    fn sync(&self) -> BoxFuture<'_, (Outbox, SyncOutcome)> {
         Box::pin(async {
-            let ((outbox, has_messages), has_values) = future::join(self.delivery.sync(), self.values.sync()).await;
-            let is_flushed = match &self.delivery.log {
-                Some(log) => log.flush().await.is_ok(),
-                None => true,
-            };
-            (outbox, has_messages && has_values && is_flushed)
+            let ((outbox, messages), values) = future::join(self.delivery.sync(), self.values.sync()).await;
+            let mut outcome = messages.and(values);
+            if let Some(log) = &self.delivery.log
+                && log.flush().await.is_err()
+            {
+                outcome = outcome.and(SyncOutcome::LogFailed);
+            }
+            (outbox, outcome)
         })
     }
 

@@ -15,7 +15,7 @@ use iroh_gossip::{api, proto::Scope};
 use super::{features::Features, parts::Parts};
 use crate::{
     access::Sources,
-    base::error::Result,
+    base::{error::Result, sync_report::SyncOutcome},
     delivery::{Outbox, SearchEvent},
     discovery::{KeySchedule, findings::Findings},
     events::Event,
@@ -66,10 +66,9 @@ pub(crate) trait Outbound: Debug + Send + Sync {
 
     fn fill_stats(&self, _stats: &mut TopicStats) {}
 
-    /// Exchanges all that is pending with other members. Returns the messages that it has answered for, and whether nothing is missing
-    /// on either side.
-    fn sync(&self) -> BoxFuture<'_, (Outbox, bool)> {
-        ready((Outbox::new(), true)).boxed()
+    /// Exchanges all that is pending with other members. Returns the messages that it has answered for.
+    fn sync(&self) -> BoxFuture<'_, (Outbox, SyncOutcome)> {
+        ready((Outbox::new(), SyncOutcome::Complete)).boxed()
     }
 
     /// Begins to close, and waits for a part of `close_timeout` until others have what they need of this node.

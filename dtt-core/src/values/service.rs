@@ -7,6 +7,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::Waker,
+    time::Duration,
 };
 
 use ed25519_dalek::SigningKey;
@@ -25,9 +26,11 @@ use crate::{
         clock::unix_us,
         error::{Error, Result},
         sync::Unpoisoned,
+        sync_report::SyncOutcome,
+        time::timeout,
     },
     config::TopicConfig,
-    delivery::{Delivery, OnPartial, Stamp},
+    delivery::{Delivery, Purpose, Stamp},
     events::Keep,
     stats::TopicStats,
     store::{RowState, ValueRow},
@@ -172,8 +175,18 @@ impl Values {
         records.iter().filter_map(Value::of).map(|value| (value.key.clone(), value)).collect()
     }
 
+    /// The program reads values, so the node keeps the whole table from now on.
+    fn follow(&self) {
+        self.update(|machine| {
+            machine.follow();
+            if let Some(stamp) = self.delivery.update(|replica| replica.observe_values()) {
+                machine.begin_catch_up(stamp, None);
+            }
+        });
+    }
+
     pub(crate) fn watch(&self, filter: Filter, keep: Keep) -> ValueWatch {
-        self.update(Machine::follow);
+        self.follow();
         let State { machine, watches, .. } = &mut *self.lock();
         let mut records = present(machine, &filter);
         records.sort_unstable_by(|one, other| one.key().cmp(other.key()));
@@ -186,8 +199,8 @@ impl Values {
 
     /// Waits until the table has all that the neighbors and the reachable keepers have now.
     pub(crate) async fn catch_up(&self) -> Result<()> {
-        self.update(Machine::follow);
-        match self.ask_sources(None, OnPartial::Wait).await.0 {
+        self.follow();
+        match self.ask_sources(None, Purpose::Read).await.0 {
             Answer::TableFull => {
                 let (bytes, limit) = self.read(Machine::size);
                 let problem = format!("the table has {bytes} bytes, and other members have more than fits into twice");
@@ -201,18 +214,20 @@ impl Values {
         }
     }
 
-    /// Waits for a catch-up, in which a node that does not follow the table fetches only `key`. Also returns whether it is complete.
-    async fn ask_sources(&self, key: Option<KeyHash>, on_partial: OnPartial) -> (Answer, bool) {
+    /// Waits for a catch-up, in which a node that does not follow the table fetches only `key`.
+    async fn ask_sources(&self, key: Option<KeyHash>, purpose: Purpose) -> (Answer, SyncOutcome) {
         self.follow_log();
         // Under one lock, so that no round bears this stamp without fetching this key.
         let (stamp, call) = self.update(|machine| {
-            let (stamp, call) = self.delivery.catch_up_values(on_partial);
+            let (stamp, call) = self.delivery.catch_up_values(purpose);
             machine.begin_catch_up(stamp, key);
             (stamp, call)
         });
         let _open = OpenCatchUp { values: self, stamp };
-        let is_complete = call.answer().await;
-        (self.read(|machine| machine.caught_up(stamp)), is_complete)
+        let outcome = call.answer().await;
+        // What comes after this answer is not replayed.
+        self.follow_links();
+        (self.read(|machine| machine.caught_up(stamp)), outcome)
     }
 
     // Writing
@@ -227,11 +242,11 @@ impl Values {
         if is_known || self.has_caught_up.load(Ordering::SeqCst) {
             return Ok(());
         }
-        let (answer, is_complete) = self.ask_sources(Some(key), OnPartial::Answer).await;
+        let (answer, outcome) = self.ask_sources(Some(key), Purpose::Write).await;
         if answer == Answer::Unsupported {
             return Err(unsupported());
         }
-        self.has_caught_up.fetch_or(is_complete && self.role != Role::Passive, Ordering::SeqCst);
+        self.has_caught_up.fetch_or(outcome == SyncOutcome::Complete && self.role != Role::Passive, Ordering::SeqCst);
         Ok(())
     }
 
@@ -258,23 +273,29 @@ impl Values {
         self.call(Goal::Confirm(write, stores)).await;
     }
 
-    /// Waits until this node has caught up, and each of its writes is confirmed or stranded. Returns whether all is well.
-    pub(crate) async fn sync(&self) -> bool {
+    /// Waits until this node has caught up, and each of its writes is confirmed or stranded.
+    pub(crate) async fn sync(&self) -> SyncOutcome {
         let catch_up = async {
             if self.read(Machine::follows) {
-                self.ask_sources(None, OnPartial::Answer).await
+                self.ask_sources(None, Purpose::Sync).await
             } else {
-                (Answer::Done, true)
+                (Answer::Done, SyncOutcome::Complete)
             }
         };
-        let ((caught_up, is_complete), handed_over) = join(catch_up, self.call(Goal::Sync)).await;
+        let ((caught_up, mut outcome), handed_over) = join(catch_up, self.call(Goal::Sync)).await;
         if handed_over == Answer::Stranded {
             tracing::warn!(target: "dtt::topic", "no reachable member takes this node's values");
+            outcome = outcome.and(SyncOutcome::ValuesUnconfirmed);
         }
         if caught_up == Answer::TableFull {
             tracing::warn!(target: "dtt::topic", "values of other members exceed values.size");
+            outcome = outcome.and(SyncOutcome::TableFull);
         }
-        is_complete && caught_up != Answer::TableFull && handed_over == Answer::Done
+        outcome
+    }
+
+    pub(crate) fn are_writes_stored(&self) -> Option<bool> {
+        self.read(Machine::are_writes_stored)
     }
 
     pub(crate) fn has_full_keeper(&self) -> bool {
@@ -297,6 +318,15 @@ impl Values {
         self.follow_log();
         self.follow_links();
         let call = OpenCall { values: self, number: self.update(|machine| machine.begin_call(goal)) };
+        let patience = Duration::from_millis(self.delivery.replica().neighbor_patience() as u64);
+        if let Ok(answer) = timeout(patience, self.answer_of(&call)).await {
+            return answer;
+        }
+        self.update(|machine| machine.note_overdue(call.number));
+        self.answer_of(&call).await
+    }
+
+    async fn answer_of(&self, call: &OpenCall<'_>) -> Answer {
         loop {
             let changed = self.changed.notified();
             if let Some(answer) = self.read(|machine| machine.answer(call.number)) {

@@ -20,8 +20,8 @@ pub struct Value {
     pub author: EndpointId,
     /// When it was written, by its author's clock.
     pub sent_at: SystemTime,
-    /// Whether a watch yields it as a present value, and not as a change: this node had it when the watch began, or got it by its first
-    /// catch-up with another member. It is false outside of a watch, and comparisons ignore it.
+    /// Whether a watch yields it as a present value, and not as a change: this node had it when the watch began, or fetched it before
+    /// it had first caught up, as for [`crate::Topic::values`]. It is false outside of a watch, and comparisons ignore it.
     pub replayed: bool,
 }
 

@@ -26,7 +26,7 @@ use crate::{
     },
     config::TopicConfig,
     delivery::{
-        replica::{Action, Arrival, CallId, Outbox, Output, Replica, Verified},
+        replica::{Action, Arrival, CallId, Departure, Outbox, Output, Replica, Verified},
         timers::ms,
     },
     store::{LogIndex, Stored},
@@ -157,7 +157,9 @@ impl Member {
     pub fn set_neighbor(&mut self, now: Now, peer: PeerId, is_neighbor: bool) {
         let has_changed = if is_neighbor { self.neighbors.insert(peer) } else { self.neighbors.remove(&peer) };
         if has_changed {
-            self.input(now, |replica| replica.set_neighbor(peer, is_neighbor));
+            self.input(now, |replica| {
+                if is_neighbor { replica.add_neighbor(peer) } else { replica.remove_neighbor(peer, Departure::Left) }
+            });
         }
     }
 
@@ -308,7 +310,7 @@ impl Member {
                         if let Some(outbox) = self.outboxes.remove(&call) {
                             self.replica.note_answered(&outbox);
                         }
-                        self.effects.push_back(Effect::Answer(call, answer));
+                        self.effects.push_back(Effect::Answer(call, answer == crate::SyncOutcome::Complete));
                     }
                     // Members are dialed by their ids, and there is neither discovery nor gossip's flow control here.
                     Action::Address(..) | Action::Flow(..) | Action::Search(_) => {}

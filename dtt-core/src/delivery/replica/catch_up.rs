@@ -7,7 +7,7 @@
 use super::{
     directory::Directory,
     index::Index,
-    io::{OnPartial, Stamp},
+    io::{Purpose, Stamp},
     links::{Link, LinkState, Links, Subject},
     session::Session,
 };
@@ -25,7 +25,7 @@ pub(super) enum Scope {
     History,
     /// Every message that the node lacks.
     Messages,
-    Values(OnPartial),
+    Values(Purpose),
 }
 
 /// Everything that says who the sources are, and what they have answered.
@@ -84,11 +84,11 @@ impl CatchUp {
 
     /// Whether a keeper may have something that this node has not heard of, and no other keeper stands in for it.
     pub(super) fn is_partial(&self, links: &Links) -> bool {
-        links.facts(self.subject()).keeper_broke_off >= self.since && !self.has_keeper(links)
+        links.has_lost_keeper(self.subject(), self.since)
     }
 
     fn has_keeper(&self, links: &Links) -> bool {
-        links.facts(self.subject()).keeper_answered >= self.since
+        links.has_keeper_answered(self.subject(), self.since)
     }
 
     /// When the newest session published that the sources have dropped, and this node's log has missed. Keepers know more than other members.
@@ -96,42 +96,53 @@ impl CatchUp {
         if self.has_keeper(links) { self.forgotten_by_keepers } else { self.forgotten_by_others }
     }
 
+    /// Whether a peer is a source, with or without a log, and has not failed. A neighbor stays one when gossip replaces it.
+    pub(super) fn counts_on(&self, link: &Link) -> bool {
+        let is_in_time = |since: Stamp| self.members_until.is_none_or(|until| since <= until);
+        self.is_asking() && link.source_for(self.since).is_some_and(is_in_time) && !link.has_failed(self.since)
+    }
+
     /// Whether this catch-up needs a round of a link.
     pub(super) fn awaits(&self, sources: &Sources<'_>, peer: &PeerId, link: &Link) -> bool {
-        let is_keeper = link.is_keeper() && link.state != LinkState::Unreachable
+        let is_keeper = link.is_keeper() && link.state() != LinkState::Unreachable
             || self.needs_listed_keepers(sources) && sources.directory.unsuspected().any(|keeper| keeper == *peer);
-        let is_member = self.is_asking()
-            && link.source_since.is_some_and(|since| self.members_until.is_none_or(|until| since <= until));
-        (is_keeper || is_member)
-            && (link.is_neighbor || !sources.is_paused)
+        (is_keeper || self.counts_on(link))
+            && (link.is_neighbor() || !sources.is_paused)
             && !link.has_answered(self.subject(), self.since)
-            && link.failed_at < self.since
+            && !link.has_failed(self.since)
     }
 
     pub(super) fn has_heard_all(&mut self, sources: &Sources<'_>) -> bool {
         let links = sources.links;
         if self.is_asking() {
             // A source that has left before the targets are listed has taken its offers with it.
-            let has_source = links.any_remote(|link| link.is_source() && link.has_answered(self.subject(), self.since));
+            let is_source = |link: &Link| link.is_keeper() || link.source_for(self.since).is_some();
+            let has_source = links.any_remote(|link| is_source(link) && link.has_answered(self.subject(), self.since));
             if sources.is_searching || !has_source {
                 return false;
             }
             self.members_until.get_or_insert(links.clock());
-            let waits_for_keeper = self.scope == Scope::Values(OnPartial::Wait) && self.is_partial(links);
-            if waits_for_keeper || !links.has_required_answer(self.subject(), self.since) {
+            let waits_for_keeper = self.scope == Scope::Values(Purpose::Read) && self.is_partial(links);
+            let needs_named_keeper = self.scope != Scope::Values(Purpose::Write);
+            if waits_for_keeper || needs_named_keeper && !links.has_required_answer(self.subject(), self.since) {
                 return false;
             }
         }
         !links.remote().any(|(peer, link)| self.awaits(sources, peer, link))
     }
 
+    /// The one rule for "caught up": for `HistoryEnd`, `sync`, `values` and the flag `replayed` of values.
     pub(super) fn has_ended(&mut self, index: &Index, sources: &Sources<'_>) -> bool {
         if !self.has_heard_all(sources) {
             return false;
         }
+        // A round of values ends only when they are fetched.
+        if self.subject() == Subject::Values {
+            return true;
+        }
         let links = sources.links;
         let has_new_keeper =
-            |targets: &Targets| links.any_remote(|link| link.is_keeper() && link.met_at > targets.listed_at);
+            |targets: &Targets| links.any_remote(|link| link.is_keeper() && link.rounds().met_at > targets.listed_at);
         if self.targets.as_ref().is_none_or(has_new_keeper) {
             self.list_targets(index, links);
         }
@@ -145,7 +156,7 @@ impl CatchUp {
         for (_, link) in links.remote().filter(|(_, link)| link.has_answered(Subject::Messages, self.since)) {
             let forgotten =
                 if link.is_keeper() { &mut self.forgotten_by_keepers } else { &mut self.forgotten_by_others };
-            *forgotten = link.forgotten_at.max(*forgotten);
+            *forgotten = link.forgotten_at().max(*forgotten);
         }
         let sessions = index.active.iter().map(|id| (*id, self.end_of(index, &index.sessions[id]))).collect();
         self.targets = Some(Targets { listed_at: links.clock(), sessions });
@@ -168,5 +179,5 @@ fn is_decided(index: &Index, links: &Links, id: &SessionId, end: u64) -> bool {
         return false;
     }
     let wanted = index.wanted(id).within(&Ranges::of(0, end));
-    !links.active().any(|link| link.is_credible() && !link.offered(id, &wanted).is_empty())
+    !links.active().any(|link| link.fetch.is_credible() && !link.offered(id, &wanted).is_empty())
 }

@@ -20,6 +20,9 @@ use crate::{
     },
 };
 
+/// A version lies at most twice the tolerance of clocks ahead, so a keeper can always outbid it.
+const MAX_LEAD_MS: u64 = 2000 * TOLERANCE;
+
 #[derive(Debug)]
 pub(super) struct Directory {
     topic: TopicId,
@@ -92,13 +95,12 @@ impl Directory {
         }
     }
 
-    /// Returns whether the advertisement is new. A version lies at most twice the tolerance of clocks ahead, so a keeper can always outbid
-    /// it.
+    /// Returns whether the advertisement is new.
     pub(super) fn merge(&mut self, unix_ms: u64, new: &Advertisement) -> bool {
         let oldest = unix_ms.saturating_sub(ms(timers::ADVERTISEMENT_LIFETIME) as u64);
         let outranks_new = |it: &Advertisement| (it.version, it.keeper) > (new.version, new.keeper);
         let rank = self.entries.partition_point(|entry| outranks_new(&entry.advertisement));
-        let is_new = (oldest..=unix_ms + 2000 * TOLERANCE).contains(&new.version)
+        let is_new = (oldest..=unix_ms + MAX_LEAD_MS).contains(&new.version)
             && rank < MAX_KEEPERS
             && self.get(&new.keeper).is_none_or(|known| known.version < new.version)
             && new.verify(&self.topic);
@@ -129,9 +131,10 @@ impl Directory {
         is_new
     }
 
-    /// Drops the entries that have expired. Only a clock that a peer has just accepted decides that.
+    /// Drops the entries that have expired, or lie too far ahead. Only a clock that a peer has just accepted decides that.
     pub(super) fn expire(&mut self, unix_ms: u64) {
         self.entries.retain(|entry| entry.advertisement.version + ms(timers::ADVERTISEMENT_LIFETIME) as u64 > unix_ms);
+        self.entries.retain(|entry| entry.advertisement.version <= unix_ms + MAX_LEAD_MS);
     }
 
     /// Lists this node. Returns whether that changes the directory.

@@ -181,8 +181,13 @@ impl Index {
 
     /// Whether other logs are told of a session whatever its age. An outbox tells them only of what it still has to hand over.
     pub(super) fn offers_to_logs(&self, id: &SessionId, session: &Session) -> bool {
-        let is_unstored =
-            || self.store.read_receipts(id, |it| !Ranges::of(0, session.end()).without(&it.stored).is_empty());
+        let is_unstored = || {
+            self.store.read_receipts(id, |receipts| {
+                // A receipt does not say whose it is, so only an answer of `sync` shows that a named keeper needs nothing.
+                let awaits_named = !self.config.keepers().is_empty() && receipts.answered < Some(session.end());
+                awaits_named || !Ranges::of(0, session.end()).without(&receipts.stored).is_empty()
+            })
+        };
         let is_offered =
             self.takes_messages() || id.author == self.own.author || self.store.has_published(id) && is_unstored();
         is_offered && (session.is_pending() || !self.store.held(id).is_empty())

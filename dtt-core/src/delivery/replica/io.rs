@@ -13,6 +13,7 @@ use crate::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
         reconcile,
+        sync_report::SyncOutcome,
     },
     events::{Gap, Message},
     gossip::Flow,
@@ -61,13 +62,28 @@ pub(crate) type Stamp = u64;
 /// The messages that a call of `sync` answers for, by session. The oldest session comes first.
 pub(crate) type Outbox = Vec<(SessionId, Ranges)>;
 
-/// What a catch-up on values does if a keeper breaks off, and no other keeper answers.
+/// What a catch-up on values is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnPartial {
-    /// It ends with the answer false.
-    Answer,
-    /// It goes on until a keeper has answered.
-    Wait,
+pub(crate) enum Purpose {
+    /// If the only keeper is lost, it goes on until a keeper has answered.
+    Read,
+    /// It ends, and reports that loss.
+    Sync,
+    /// The same, and it does not wait for `delivery.keepers` either.
+    Write,
+}
+
+/// Why a peer is no neighbor anymore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Departure {
+    /// Gossip has replaced it, and it is still connected.
+    Evicted,
+    /// Its connection was closed. It may be alive.
+    Disconnected,
+    /// It has said that it leaves the topic.
+    Left,
+    /// The failure detector has given it up.
+    Dead,
 }
 
 /// The link table as the values see it.
@@ -77,6 +93,12 @@ pub(crate) struct LinkView {
     pub(crate) links: Vec<OpenLink>,
     /// Whether a keeper may turn up that is none of these: the search runs, a peer is being dialed, or a listed keeper was not tried.
     pub(crate) may_find_keeper: bool,
+    /// Whether the node reaches nobody, or only leaves.
+    pub(crate) is_isolated: bool,
+    /// Whether the first catch-up on the whole table has ended.
+    pub(crate) has_caught_up: bool,
+    /// The option `delivery.keepers`. It is empty if it names this node.
+    pub(crate) named_keepers: Vec<PeerId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +109,7 @@ pub(crate) struct OpenLink {
     pub(crate) is_neighbor: bool,
     /// Whether the peer has taken this node as its leaf.
     pub(crate) is_host: bool,
-    /// Whether the peer is no neighbor, and is in the directory of keepers.
+    /// Whether the peer is no neighbor, and is in the directory of keepers or in `delivery.keepers`.
     pub(crate) is_listed: bool,
     /// Whether the peer is no neighbor, and something on this node has lately waited for it.
     pub(crate) is_needed: bool,
@@ -98,6 +120,8 @@ pub(crate) struct OpenLink {
 pub(crate) struct Demand {
     /// A call waits for the keepers.
     pub(crate) awaits_keepers: bool,
+    /// A call waits for those in `delivery.keepers`.
+    pub(crate) awaits_named_keepers: bool,
     /// A neighbor passes no values on, so the links to the keepers stay open.
     pub(crate) follows_keepers: bool,
     /// The peers that have asked to be watched.
@@ -159,7 +183,7 @@ pub(crate) enum Action {
     /// For discovery.
     Search(SearchEvent),
     /// Ends a call with its result, after the subscribers have got all earlier outputs.
-    Answer(CallId, bool),
+    Answer(CallId, SyncOutcome),
 }
 
 /// What live subscribers get.

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    confirmation::{self, Facts, NamedKeeper, Quorum, State},
     index::{Index, sessions_of},
     io::Outbox,
     links::{Ack, Link, Links},
@@ -20,19 +21,6 @@ use crate::{
     delivery::timers::ms,
     wire::v2::replication::Have,
 };
-
-/// The state of some messages of this node. It is that of the message which is worst off.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
-    /// A keeper has had them on its disk. Only this state is final.
-    Stored,
-    /// A member without a log has delivered them, and no reachable keeper would take them.
-    Delivered,
-    /// A reachable member may still take one of them.
-    Pending,
-    /// One of them is neither stored nor delivered, and no reachable member would take it.
-    Stranded,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
@@ -51,31 +39,32 @@ impl Ledger {
         now: Millis,
         index: &mut Index,
         (peer, is_keeper): (PeerId, bool),
-        mut link: Option<&mut Link>,
+        link: Option<&mut Link>,
         have: &Have,
     ) {
         let id = have.id;
+        let mut watch = link.and_then(Link::watch_mut);
         if index.conflicts_with(have) {
             self.conflicts.insert((id, peer));
         }
         if self.has_conflict(id, peer) {
-            if let Some(link) = link {
-                link.acks.remove(&id);
+            if let Some(watch) = watch {
+                watch.acks.remove(&id);
             }
             return;
         }
         let end = published_end(index, &id);
         // A log that has lost messages of this node fetches them again. Their acknowledgments are dropped now, and need a new watch then.
-        if let Some(link) = link.as_deref_mut().filter(|_| have.marks.iter().any(|(known, _)| *known > end)) {
-            link.own_from = link.own_from.map(|first| first.max(id.session.saturating_add(1)));
+        if let Some(watch) = watch.as_deref_mut().filter(|_| have.marks.iter().any(|(known, _)| *known > end)) {
+            watch.own_from = watch.own_from.map(|first| first.max(id.session.saturating_add(1)));
         }
         let published = Ranges::of(0, end);
         if published.is_empty() {
             return;
         }
         record(index, id, is_keeper, &have.confirmed.with(&have.trimmed).within(&published));
-        if let Some(link) = link {
-            link.acks.entry(id).or_default().update(now, have, &published);
+        if let Some(watch) = watch {
+            watch.acks.entry(id).or_default().update(now, have, &published);
         }
     }
 }
@@ -122,7 +111,15 @@ pub(super) fn note_answered(index: &mut Index, messages: &[(SessionId, Ranges)])
     }
 }
 
-/// All facts about this node's messages at one moment.
+/// Those of the numbers that a peer has not acknowledged on the present watch.
+pub(super) fn unacknowledged(link: &Link, id: &SessionId, numbers: &Ranges) -> Ranges {
+    match link.ack(id) {
+        Some(ack) => numbers.without(&ack.confirmed).without(&ack.trimmed),
+        None => numbers.clone(),
+    }
+}
+
+/// All facts about this node's messages at one moment. Leaves acknowledge nothing, so idle links add none.
 pub(super) struct Evidence<'a> {
     pub(super) now: Millis,
     pub(super) ledger: &'a Ledger,
@@ -148,79 +145,61 @@ impl Evidence<'_> {
     /// Removes what the linked keepers, or else the other linked members, acknowledge. A log keeps no receipt of a session that it has
     /// lost and is fetching again, and a watch does not repeat its acknowledgments.
     fn without_acks(&self, id: &SessionId, mut open: Ranges, among_keepers: bool) -> Ranges {
-        for (_, link) in self.links.remote() {
+        for (_, link) in self.links.active_remote() {
             if open.is_empty() {
                 break;
             }
-            if link.is_keeper() == among_keepers
-                && let Some(ack) = link.acks.get(id)
-            {
-                open = open.without(&ack.confirmed).without(&ack.trimmed);
+            if link.is_keeper() == among_keepers {
+                open = unacknowledged(link, id, &open);
             }
         }
         open
     }
 
-    pub(super) fn state(&self, id: &SessionId, numbers: &Ranges) -> State {
+    pub(super) fn state(&self, id: &SessionId, numbers: &Ranges, quorum: Quorum) -> State {
+        self.state_with(id, numbers, quorum, &BTreeSet::new())
+    }
+
+    /// The keepers in `queried` have just confirmed the messages without a link, and count as connected.
+    pub(super) fn state_with(
+        &self,
+        id: &SessionId,
+        numbers: &Ranges,
+        quorum: Quorum,
+        queried: &BTreeSet<PeerId>,
+    ) -> State {
         probe::reached("index step");
         let unstored = self.unstored(id, numbers);
-        if unstored.is_empty() {
-            return State::Stored;
-        }
-        // A paused node dials nobody, but its neighbors still pass its messages on to the keepers.
-        let is_offline = self.is_paused && !self.links.any_remote(|link| link.is_neighbor);
-        let may_find_keeper = self.is_searching || !is_offline && self.links.any_remote(Link::may_be_keeper);
-        if may_find_keeper || self.would_take(id, &unstored, true) {
-            return State::Pending;
-        }
-        let undelivered = self.undelivered(id, &unstored);
-        if undelivered.is_empty() {
-            State::Delivered
-        } else if !is_offline && self.links.any_remote(Link::is_connecting) || self.would_take(id, &undelivered, false)
-        {
-            State::Pending
-        } else {
-            State::Stranded
-        }
+        confirmation::judge(&Messages { evidence: self, id, numbers, unstored, queried }, quorum)
     }
 
-    /// The connected keepers that have stored a message in their present logs.
-    pub(super) fn stored_by(&self, id: &SessionId, number: u64) -> impl Iterator<Item = PeerId> {
-        let has_stored = move |link: &Link| link.is_keeper() && link.acks.get(id).is_some_and(|ack| ack.covers(number));
-        self.links.remote().filter(move |(_, link)| has_stored(link)).map(|(peer, _)| *peer)
+    /// A paused node dials nobody, but its neighbors still pass its messages on to the keepers.
+    pub(super) fn is_offline(&self) -> bool {
+        self.is_paused && !self.links.any_remote(Link::is_neighbor)
     }
 
-    /// Whether `confirm` may return for a message.
-    pub(super) fn confirms(&self, id: &SessionId, number: u64, stores: usize) -> bool {
-        let message = Ranges::of(number, number + 1);
-        if stores == 0 {
-            return matches!(self.state(id, &message), State::Stored | State::Delivered);
-        }
-        let may_be_keeper = |link: &Link| {
-            let is_dialed = link.is_connecting() && (link.is_neighbor || !self.is_paused);
-            is_dialed || link.is_connected() && link.is_keeper()
-        };
-        let earlier_store_counts = stores == 1 && !self.links.any_remote(may_be_keeper);
-        self.stored_by(id, number).count() >= stores || earlier_store_counts && self.unstored(id, &message).is_empty()
+    pub(super) fn may_find_keeper(&self) -> bool {
+        self.is_searching || !self.is_offline() && self.links.any_active(Link::may_be_keeper)
     }
 
     /// How many neighbors are keepers that have declined none of the numbers.
     pub(super) fn willing_neighbors(&self, id: &SessionId, numbers: &Ranges) -> usize {
         let is_willing = |(peer, link): &(&PeerId, &Link)| {
-            let has_declined = link.acks.get(id).is_some_and(|ack| !ack.declined.within(numbers).is_empty());
-            link.is_neighbor
+            let has_declined = link.ack(id).is_some_and(|ack| !ack.declined.within(numbers).is_empty());
+            link.is_neighbor()
                 && link.is_reconciled()
                 && link.is_keeper()
                 && !has_declined
                 && !self.ledger.has_conflict(*id, **peer)
         };
-        self.links.remote().filter(is_willing).count()
+        self.links.active_remote().filter(is_willing).count()
     }
 
     /// Whether a reconciled keeper, or else another reconciled member, may still take any of the numbers.
     fn would_take(&self, id: &SessionId, numbers: &Ranges, among_keepers: bool) -> bool {
-        self.links.remote().any(|(peer, link)| {
+        self.links.active_remote().any(|(peer, link)| {
             link.is_reconciled()
+                && !link.is_leaf()
                 && link.is_keeper() == among_keepers
                 && !self.ledger.has_conflict(*id, *peer)
                 && self.may_take(link, id, numbers)
@@ -229,15 +208,15 @@ impl Evidence<'_> {
 
     fn may_take(&self, link: &Link, id: &SessionId, numbers: &Ranges) -> bool {
         let silent = Ack::default();
-        let ack = link.acks.get(id).unwrap_or(&silent);
+        let ack = link.ack(id).unwrap_or(&silent);
         let open = numbers.without(&ack.declined);
         let Some(last) = open.end().map(|end| end - 1) else { return false };
         let is_recent = |at: Millis| self.now < at + ms(self.index.config.gap_wait());
         let published_at = self.index.sessions.get(id).and_then(|session| session.timeline.time_of(last));
-        let may_be_in_transit = is_recent(link.reconciled_at) || published_at.is_some_and(is_recent);
+        let may_be_in_transit = link.reconciled_at().is_some_and(is_recent) || published_at.is_some_and(is_recent);
         let logged = self.index.store.logged(id, |it| it.numbers.clone());
         // A member that refuses unsigned messages never sends a Have for their session.
-        let may_refuse = !id.signed && !link.acks.contains_key(id);
+        let may_refuse = !id.signed && link.ack(id).is_none();
         // A keeper also takes what it has given up, as long as somebody can send it.
         if link.is_keeper() && (may_be_in_transit || !may_refuse && !open.within(&logged).is_empty()) {
             return true;
@@ -247,8 +226,80 @@ impl Evidence<'_> {
             return !unsettled.is_empty();
         }
         // The peer waits for these numbers, and this node can still send them. A keeper wants even those that it has not heard of yet.
-        let wants_all = link.is_keeper() && !link.is_legacy && !may_refuse;
+        let wants_all = link.is_keeper() && !link.is_legacy() && !may_refuse;
         let awaited = if wants_all { unsettled } else { unsettled.within(&Ranges::of(0, ack.end)) };
         !awaited.within(&logged.with(&self.index.store.memory.numbers(id))).is_empty()
+    }
+}
+
+/// Some messages of one session.
+struct Messages<'a> {
+    evidence: &'a Evidence<'a>,
+    id: &'a SessionId,
+    numbers: &'a Ranges,
+    unstored: Ranges,
+    queried: &'a BTreeSet<PeerId>,
+}
+
+impl Messages<'_> {
+    fn undelivered(&self) -> Ranges {
+        self.evidence.undelivered(self.id, &self.unstored)
+    }
+
+    fn answer_of(&self, keeper: &PeerId) -> NamedKeeper {
+        let Some(link) = self.evidence.links.get(keeper) else { return NamedKeeper::Unreachable };
+        let open = unacknowledged(link, self.id, self.numbers);
+        if link.is_keeper() && open.is_empty() {
+            NamedKeeper::HasStored
+        } else if link.is_connecting() {
+            NamedKeeper::MayTake
+        } else if !link.is_keeper() || !link.is_reconciled() {
+            NamedKeeper::Unreachable
+        } else if !self.evidence.ledger.has_conflict(*self.id, *keeper) && self.evidence.may_take(link, self.id, &open)
+        {
+            NamedKeeper::MayTake
+        } else {
+            NamedKeeper::Refuses
+        }
+    }
+}
+
+impl Facts for Messages<'_> {
+    fn is_stored(&self) -> bool {
+        self.unstored.is_empty()
+    }
+
+    fn connected_stores(&self) -> usize {
+        let has_stored = |link: &Link| link.is_keeper() && unacknowledged(link, self.id, self.numbers).is_empty();
+        let others = self.evidence.links.active_remote().filter(|(peer, _)| !self.queried.contains(*peer));
+        self.queried.len() + others.filter(|(_, link)| has_stored(link)).count()
+    }
+
+    fn counts_earlier_store(&self) -> bool {
+        !self.evidence.links.any_active(|link| {
+            let is_dialed = link.is_connecting() && (link.is_neighbor() || !self.evidence.is_paused);
+            is_dialed || link.is_connected() && link.is_keeper()
+        })
+    }
+
+    fn named_keeper(&self) -> Option<NamedKeeper> {
+        self.evidence.links.required.iter().map(|keeper| self.answer_of(keeper)).max()
+    }
+
+    fn may_be_stored(&self) -> bool {
+        self.evidence.may_find_keeper() || self.evidence.would_take(self.id, &self.unstored, true)
+    }
+
+    fn is_delivered(&self) -> bool {
+        self.undelivered().is_empty()
+    }
+
+    fn may_be_delivered(&self) -> bool {
+        self.evidence.links.any_active(Link::is_connecting)
+            || self.evidence.would_take(self.id, &self.undelivered(), false)
+    }
+
+    fn is_isolated(&self) -> bool {
+        self.evidence.links.is_isolated()
     }
 }

@@ -8,6 +8,7 @@ mod confirming;
 mod keepers;
 mod leaves;
 mod legacy;
+mod linking;
 mod receiving;
 mod searching;
 mod serving;
@@ -24,11 +25,12 @@ use std::{
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
+use self::values::Replay;
 use super::{
     catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
     index::Index,
-    io::{Action, CallId, Demand, Outbox, Output, TaskId},
+    io::{Action, CallId, Demand, Outbox, Output, Stamp, TaskId},
     ledger::Ledger,
     links::{Link, Links, OpenWant},
     scheduler::{Run, Scheduler},
@@ -77,6 +79,7 @@ pub(crate) struct Replica {
     /// The keepers that are being asked about one message, each with the call that has asked.
     queries: BTreeMap<PeerId, CallId>,
     value_calls: BTreeMap<CallId, CatchUp>,
+    replay: Replay,
     /// The catch-ups that end in `HistoryEnd`: for live subscribers, and for readers of the log.
     history: Option<CatchUp>,
     log_history: Option<CatchUp>,
@@ -89,8 +92,9 @@ pub(crate) struct Replica {
     now: Millis,
     /// Turns Unix time into this replica's.
     offset: Millis,
-    /// The offset when a peer first accepted this node's clock.
+    /// The offset when a peer first accepted this node's clock, and when one last did.
     confirmed_offset: Option<Millis>,
+    latest_offset: Option<Millis>,
     run_at: Option<Millis>,
     /// No wait for a gap began before this time, so a node that has stood still gives nothing up for that.
     awake_since: Millis,
@@ -135,7 +139,8 @@ struct SyncCall {
     /// `None` if the call waits only for acknowledgments.
     catch_up: Option<CatchUp>,
     since: Millis,
-    /// The sessions that the call answers for, as far as they may have unstored messages.
+    stamp: Stamp,
+    /// The sessions that the call answers for, as far as a keeper's receipt may be missing.
     unstored: Outbox,
 }
 
@@ -177,6 +182,7 @@ impl Replica {
             has_unawaited_message: false,
             queries: BTreeMap::new(),
             value_calls: BTreeMap::new(),
+            replay: Replay::new(delivery),
             history: index.wants_history().then(|| CatchUp::new(Links::START, Scope::History)),
             log_history: index.has_log().then(|| CatchUp::new(Links::START, Scope::Messages)),
             actions: VecDeque::new(),
@@ -185,6 +191,7 @@ impl Replica {
             now: 0,
             offset: 0,
             confirmed_offset: None,
+            latest_offset: None,
             run_at: None,
             awake_since: 0,
             isolated_since: None,
@@ -216,7 +223,25 @@ impl Replica {
         if let Some(interval) = self.index.backlog.interval() {
             self.run_by(self.now + interval);
         }
+        if cfg!(debug_assertions) {
+            self.assert_invariants();
+        }
         (result, !self.actions.is_empty() || !self.index.outputs.is_empty() || self.deadline() < deadline)
+    }
+
+    /// An idle link has not changed since it was last checked.
+    fn assert_invariants(&self) {
+        for (_, link) in self.links.active_remote() {
+            link.assert_invariants(self.links.clock());
+            if self.is_paused {
+                assert!(link.fetch.want.is_none(), "a paused node requests nothing");
+                assert!(link.is_neighbor() || link.watch().is_none(), "a paused node watches only its neighbors");
+            }
+            assert!(!link.is_neighbor() || self.isolated_since.is_none(), "a node with a neighbor is not isolated");
+        }
+        assert!(!self.is_paused || !self.search.is_running(), "a paused node does not search");
+        assert!(self.catch_ups().all(|catch_up| catch_up.since <= self.links.clock()), "no round would count");
+        assert!(self.syncs.is_empty() || self.run_at.is_some(), "a call of sync would never end");
     }
 
     /// When [`Replica::run`] is due.
@@ -277,7 +302,7 @@ impl Replica {
 
     /// Whether payloads need not wait in their cache for this neighbor.
     pub(crate) fn is_left_behind(&self, peer: &PeerId) -> bool {
-        self.links.get(peer).is_some_and(|link| link.kind == NeighborKind::Leaf)
+        self.links.get(peer).is_some_and(|link| link.kind() == NeighborKind::Leaf)
             || self.index.backlog.is_left_behind(peer)
     }
 
@@ -321,72 +346,6 @@ impl Replica {
         self.index.address_of(*author)
     }
 
-    pub(crate) fn set_neighbor(&mut self, peer: PeerId, is_neighbor: bool) {
-        if is_neighbor {
-            self.add_neighbor(peer);
-        } else {
-            self.remove_neighbor(peer);
-        }
-        self.run_by(self.now);
-    }
-
-    fn add_neighbor(&mut self, peer: PeerId) {
-        let now = self.now;
-        self.load();
-        self.startup.begin(now);
-        self.index.window.connected = self.index.window.connected.min(now);
-        self.awake_since = self.awake_since.min(now);
-        // The new neighbor may be the way to members that were cut off, so their backoff begins anew.
-        for link in self.links.active_mut().filter(|link| link.watch.is_none()) {
-            link.failing = link.failing.map(|(_, last)| (last, last));
-        }
-        if self.links.get(&peer).is_some_and(|link| !link.is_neighbor) {
-            self.restart(peer);
-        }
-        let since = self.links.tick();
-        let link = self.links.open(peer);
-        link.is_neighbor = true;
-        link.source_since.get_or_insert(since);
-        self.may_refute = true;
-        // Neighbors that joined meanwhile know nothing of the start of a long absence.
-        let was_long_away = self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON));
-        if was_long_away && !self.index.has_log() {
-            self.visit_keepers();
-        }
-    }
-
-    fn remove_neighbor(&mut self, peer: PeerId) {
-        if self.stays_linked(&peer) {
-            self.drop_offers(peer);
-            self.restart(peer);
-        } else {
-            self.close_link(peer);
-        }
-        self.end_neighborhood(peer);
-    }
-
-    /// Gossip has replaced a neighbor that is still connected. A fetch from it goes on, or the next neighbor would have to begin again.
-    pub(crate) fn note_eviction(&mut self, peer: PeerId) {
-        if self.links.get(&peer).is_some_and(|link| link.want.is_some()) {
-            self.end_neighborhood(peer);
-        } else {
-            self.remove_neighbor(peer);
-        }
-        self.run_by(self.now);
-    }
-
-    fn end_neighborhood(&mut self, peer: PeerId) {
-        if let Some(link) = self.links.get_mut(&peer) {
-            link.is_neighbor = false;
-            link.kind = NeighborKind::default();
-            link.source_since = None;
-        }
-        self.index.backlog.remove_neighbor(&peer);
-        self.isolated_since = (!self.has_neighbors()).then_some(self.now);
-        // A paused node without neighbors sets no timer.
-        self.answer_confirms();
-    }
-
     /// A paused node watches its neighbors, but requests nothing, dials nobody and gives nothing up.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
@@ -399,7 +358,7 @@ impl Replica {
         for peer in Vec::from_iter(self.links.by_peer.active().map(|(peer, _)| *peer)) {
             self.cancel_want(&peer);
         }
-        for peer in self.links.peers(|link| !link.is_neighbor) {
+        for peer in self.links.peers(|link| !link.is_neighbor()) {
             self.restart(peer);
         }
         self.answer_confirms();
@@ -477,9 +436,9 @@ impl Replica {
         for (peer, sessions) in run.run() {
             self.begin_want(peer, sessions);
         }
-        let retries = self.links.active().filter_map(|link| link.retry_at);
-        let has_queue = |link: &&Link| link.want.is_none() && !link.queue.is_empty();
-        let backoffs = self.links.active().filter(has_queue).map(|link| link.want_at);
+        let retries = self.links.active().filter_map(|link| link.fetch.retry_at);
+        let has_queue = |link: &&Link| link.fetch.want.is_none() && !link.fetch.queue.is_empty();
+        let backoffs = self.links.active().filter(has_queue).map(|link| link.fetch.want_at);
         if let Some(at) = retries.chain(backoffs).chain(self.scheduler.deadline()).min() {
             self.run_by(at);
         }
@@ -488,16 +447,16 @@ impl Replica {
     fn begin_want(&mut self, peer: PeerId, sessions: BTreeMap<SessionId, Ranges>) {
         let task = self.new_task(peer);
         let link = self.links.open(peer);
-        if !link.is_neighbor {
+        if !link.is_neighbor() {
             probe::reached(if peer == self.index.own.author { "fetched_locally" } else { "fetched_far" });
         }
-        link.want = Some(OpenWant { number: task.number, sessions: sessions.clone(), has_progress: false });
-        let timeout = timers::WANT_TIMEOUT.delay(link.timeouts);
-        self.actions.push_back(Action::Want { task, sessions, timeout, is_legacy: link.is_legacy });
+        link.fetch.want = Some(OpenWant { number: task.number, sessions: sessions.clone(), has_progress: false });
+        let timeout = timers::WANT_TIMEOUT.delay(link.fetch.timeouts);
+        self.actions.push_back(Action::Want { task, sessions, timeout, is_legacy: link.is_legacy() });
     }
 
     fn cancel_want(&mut self, peer: &PeerId) {
-        if let Some(want) = self.links.get_mut(peer).and_then(|link| link.want.take()) {
+        if let Some(want) = self.links.get_mut(peer).and_then(|link| link.fetch.want.take()) {
             self.actions.push_back(Action::Cancel(want.number));
             for id in want.sessions.into_keys() {
                 self.index.touch(id);
@@ -516,14 +475,14 @@ impl Replica {
     fn evict(&mut self) {
         for id in self.index.evict(self.now) {
             for link in self.links.active_mut() {
-                link.offers.remove(&id);
+                link.fetch.offers.remove(&id);
             }
         }
     }
 
     /// Every catch-up that is under way.
     fn catch_ups(&self) -> impl Iterator<Item = &CatchUp> {
-        self.message_catch_ups().chain(self.value_calls.values())
+        self.message_catch_ups().chain(self.value_calls.values()).chain(self.replay.observed())
     }
 
     fn message_catch_ups(&self) -> impl Iterator<Item = &CatchUp> {
@@ -547,16 +506,12 @@ impl Replica {
     }
 
     fn has_neighbors(&self) -> bool {
-        self.links.any_remote(|link| link.is_neighbor)
+        self.links.any_remote(|link| link.is_neighbor())
     }
 
     /// A time by the wall clock as the first peer accepted it. Later steps of the clock do not count.
     fn to_unix(&self, at: Millis) -> Millis {
         at - self.confirmed_offset.unwrap_or(self.offset)
-    }
-
-    fn unix_ms(&self) -> u64 {
-        self.to_unix(self.now) as u64
     }
 
     fn run_by(&mut self, at: Millis) {

@@ -112,7 +112,8 @@ impl Startup {
                 return Ranges::default();
             }
             let mut held = index.store.durable(id).with(&session.arrived(|_| true));
-            for offer in links.active().filter(|link| link.is_reconciled()).filter_map(|link| link.offers.get(id)) {
+            for offer in links.active().filter(|link| link.is_reconciled()).filter_map(|link| link.fetch.offers.get(id))
+            {
                 held = held.with(&offer.held);
             }
             held.within(&Ranges::of(0, session.replay_end(&index.window).min(session.positions.included_from())))
@@ -137,7 +138,7 @@ fn knows_history(now: Millis, since: Millis, index: &Index, links: &Links, is_sh
     let has_heard_all =
         now >= met.saturating_add(ms(timers::SECOND_NEIGHBOR_WAIT)) && !links.any_remote(Link::is_connecting);
     // A peer that is sending its Haves over a slow link is worth a longer wait than one that has not responded.
-    let is_sending = |link: &Link| link.state == LinkState::Reconciling && !link.is_overloaded();
+    let is_sending = |link: &Link| link.state() == LinkState::Reconciling && !link.fetch.is_overloaded();
     let limit = if links.any_remote(is_sending) { timers::RECONCILE_TIMEOUT } else { timers::HISTORY_WAIT };
     met <= now && !is_short || has_heard_all || now >= since + ms(limit)
 }

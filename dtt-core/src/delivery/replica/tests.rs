@@ -89,7 +89,7 @@ impl Member {
         let mut member =
             Self { replica, second: 0, watch, neighbor: EndpointId::from_verifying_key(key(1).verifying_key()) };
         member.apply(|replica| {
-            replica.set_neighbor(watch.peer, true);
+            replica.add_neighbor(watch.peer);
             replica.run();
         });
         member
@@ -331,7 +331,7 @@ fn with_a_full_buffer_the_head_of_a_gap_is_requested_even_from_the_worse_peer() 
         member.receive_padded(id, number, member.second, Arrival::Gossip, 1 << 20);
     }
     member.apply(|replica| {
-        replica.set_neighbor(session(3).author, true);
+        replica.add_neighbor(session(3).author);
         replica.run();
     });
     let watches = member.replica.take_actions().into_iter();

@@ -11,6 +11,7 @@ use super::{Inner, Node};
 use crate::{
     base::{
         error::{Error, Result},
+        sync_report::{SyncOutcome, SyncReport},
         task,
         time::{Instant, sleep, timeout},
     },
@@ -121,38 +122,56 @@ impl Node {
         self.inner.want(Mode::Active).await;
     }
 
-    /// Sends what is pending and fetches what is missing, on all topics. Returns true when that is done, and false after `limit`.
+    /// Whether [`Node::sync_report`] is complete.
     ///
-    /// A topic is done when it has caught up with its neighbors and the reachable keepers, and each message and value that this node has
-    /// published since the last answer is confirmed, as by [`Topic::confirm`] with 0 stores. So a topic without another member is never done. A
-    /// topic of protocol version 1 is done when it has a neighbor.
-    ///
-    /// The call returns false before `limit` if only messages remain that no reachable member would take. The next call does not wait
-    /// for those messages again. It also returns false if the only keeper went away before it had said what it holds, or before it had
-    /// taken the messages in this node's log. Calls may overlap, and a canceled call changes nothing for the others.
-    ///
-    /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns, which adds to
-    /// `limit`. [`Node::pause`] and [`Node::suspend`] end the call, which then returns false. Fails if the node is closed.
+    /// Do not repeat the call until it is true: lost messages make only one call false, and the next one can be true without them.
     pub async fn sync(&self, limit: Duration) -> Result<bool> {
+        Ok(self.sync_report(limit).await?.is_complete())
+    }
+
+    /// Sends what is pending and fetches what is missing, on all topics, for at most `limit`. Returns why it has ended.
+    ///
+    /// A topic is complete when it has caught up with its neighbors and the reachable keepers, and this node's new messages and values
+    /// are confirmed, as by [`Topic::confirm`] with 0 stores. With `delivery.keepers`, one of those keepers must have stored them. So a
+    /// topic without another member is never complete. A topic of protocol version 1 is complete when it has a neighbor.
+    ///
+    /// Calls may overlap, and a canceled call changes nothing for the others. A paused or suspended node is active meanwhile, and is
+    /// paused or suspended again before the call returns, which adds to `limit`. Fails if the node is closed.
+    pub async fn sync_report(&self, limit: Duration) -> Result<SyncReport> {
         let inner = &self.inner;
         let syncing = Syncing::begin(&inner.activity);
+        let mut topics = Vec::new();
         let sync = async {
-            inner.done(syncing.1.number).await;
-            let mut is_done = true;
-            for answer in join_all(inner.open_topics().await.iter().map(Topic::prepare_sync)).await {
-                is_done &= answer.accept();
+            // First, since a topic closes soon after the node resumes if the node was removed from it.
+            for topic in inner.open_topics().await {
+                topics.push(topic.begin_sync());
             }
-            is_done
+            inner.done(syncing.1.number).await;
+            let mut runs = Vec::new();
+            for topic in &mut topics {
+                runs.push(topic.run());
+            }
+            join_all(runs).await.into_iter().fold(SyncOutcome::Complete, SyncOutcome::and)
         };
-        let is_done = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            () = syncing.interrupted() => false,
-            is_done = timeout(limit, Box::pin(sync)) => is_done.unwrap_or(false),
+            () = syncing.interrupted() => SyncOutcome::Interrupted,
+            outcome = timeout(limit, Box::pin(sync)) => outcome.unwrap_or(SyncOutcome::TimedOut),
         };
         drop(syncing);
         let number = inner.activity.wanted.borrow().number;
         inner.done(number).await;
-        if self.is_closed() { Err(Error::Closed("the node")) } else { Ok(is_done) }
+        if self.is_closed() {
+            return Err(Error::Closed("the node"));
+        }
+        let mut keeper_answered = !topics.is_empty();
+        for topic in topics {
+            keeper_answered &= topic.has_keeper_answered();
+            if outcome == SyncOutcome::MessagesLost {
+                topic.accept_loss();
+            }
+        }
+        Ok(SyncReport { outcome, keeper_answered })
     }
 
     /// Whether the node is paused or suspended.

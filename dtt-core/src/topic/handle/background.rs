@@ -6,9 +6,10 @@ use super::Topic;
 use crate::{
     base::{
         error::{Error, Result},
+        sync_report::{SyncOutcome, SyncReport},
         time::timeout,
     },
-    delivery::Outbox,
+    delivery::{Outbox, Stamp},
     store::Log,
     topic::{features::Features, timers::HANDOVER_TIMEOUT},
 };
@@ -50,46 +51,67 @@ impl Topic {
     }
 
     /// Syncs this topic alone.
-    pub(crate) async fn sync(&self) -> bool {
-        self.prepare_sync().await.accept()
+    pub(crate) async fn sync(&self) -> SyncReport {
+        let mut sync = self.begin_sync();
+        let outcome = sync.run().await;
+        sync.accept_loss();
+        SyncReport { outcome, keeper_answered: sync.has_keeper_answered() }
     }
 
-    /// One topic's part of [`crate::Node::sync`]. A topic that closes meanwhile succeeds only if members have all that it has published.
-    pub(crate) async fn prepare_sync(&self) -> SyncAnswer {
-        let sync = async {
-            self.joined().await.ok()?;
-            Some(self.inner.outbound.sync().await)
-        };
-        let answer = self.inner.parts.token.run_until_cancelled(sync).await.flatten();
-        let after_close = || (Outbox::new(), self.inner.outbound.features().is_none_or(Features::has_receipts_for_all));
-        let (outbox, is_complete) = answer.unwrap_or_else(after_close);
-        SyncAnswer { topic: self.clone(), outbox, is_complete }
+    pub(crate) fn begin_sync(&self) -> TopicSync {
+        let since = self.inner.outbound.features().map_or(0, |features| features.delivery.replica().stamp());
+        TopicSync { topic: self.clone(), since, lost: Outbox::new() }
     }
 
     /// Waits until other members have this node's messages and writes, before the node leaves a managed topic.
     pub(super) async fn hand_over_before_leaving(&self, features: &Features) -> Result<()> {
-        let answer = timeout(HANDOVER_TIMEOUT, self.prepare_sync()).await.ok();
+        let mut sync = self.begin_sync();
+        let outcome = timeout(HANDOVER_TIMEOUT, sync.run()).await.ok();
         // A catch-up that is slow or partial costs the other members nothing.
-        let has_receipts = features.has_receipts_for_all();
-        if answer.is_some_and(SyncAnswer::accept) || has_receipts {
+        if outcome == Some(SyncOutcome::Complete) || features.has_receipts_for_all() {
             return Ok(());
         }
+        sync.accept_loss();
         Err(Error::Timeout { what: "handing over this node's messages and values", after: HANDOVER_TIMEOUT })
     }
 }
 
-/// A topic's answer to `sync`. If the call is given up before the program has got the answer, the next call answers for the same messages.
-pub(crate) struct SyncAnswer {
+/// One topic's part of [`crate::Node::sync_report`].
+pub(crate) struct TopicSync {
     topic: Topic,
-    outbox: Outbox,
-    is_complete: bool,
+    since: Stamp,
+    /// The call's messages, if some of them are lost.
+    lost: Outbox,
 }
 
-impl SyncAnswer {
-    pub(crate) fn accept(self) -> bool {
-        if let Some(features) = self.topic.inner.outbound.features() {
-            features.delivery.update(|replica| replica.note_answered(&self.outbox));
+impl TopicSync {
+    pub(crate) async fn run(&mut self) -> SyncOutcome {
+        let sync = async {
+            self.topic.joined().await.ok()?;
+            Some(self.topic.inner.outbound.sync().await)
+        };
+        let answer = self.topic.inner.parts.token.run_until_cancelled(sync).await.flatten();
+        let Some((outbox, outcome)) = answer else { return SyncOutcome::TopicClosed };
+        match outcome {
+            SyncOutcome::Complete => self.note_answered(&outbox),
+            SyncOutcome::MessagesLost => self.lost = outbox,
+            _ => {}
         }
-        self.is_complete
+        outcome
+    }
+
+    /// No later call reports the loss. So nothing may be awaited between this and telling the program.
+    pub(crate) fn accept_loss(&self) {
+        self.note_answered(&self.lost);
+    }
+
+    pub(crate) fn has_keeper_answered(&self) -> bool {
+        self.topic.inner.outbound.features().is_some_and(|features| features.has_keeper_answered(self.since))
+    }
+
+    fn note_answered(&self, outbox: &Outbox) {
+        if let Some(features) = self.topic.inner.outbound.features() {
+            features.delivery.update(|replica| replica.note_answered(outbox));
+        }
     }
 }

@@ -1,12 +1,16 @@
 //! The calls that wait for peers to acknowledge writes. Each answer rests on what the peers have said, and no timer takes part.
 //!
-//! The replica decides when the node has caught up, as it does for messages.
+//! The rules for "confirmed" and "caught up" are those of messages.
 
 use std::collections::BTreeMap;
 
 use super::link::Link;
 use crate::{
     base::{active_map::ActiveMap, ids::PeerId},
+    delivery::{
+        LinkView,
+        confirmation::{Facts, NamedKeeper, Quorum, State, judge},
+    },
     wire::v2::values::{KeyHash, Rank, Role, Write},
 };
 
@@ -38,6 +42,8 @@ pub(super) struct Receipt {
     /// The highest ranks that a keeper, and that any member, has acknowledged.
     pub(super) stored: Option<Rank>,
     pub(super) delivered: Option<Rank>,
+    /// Like `stored`, but among `delivery.keepers` if that names any. No `sync` asks for this rank again.
+    pub(super) settled: Option<Rank>,
 }
 
 #[derive(Debug)]
@@ -45,22 +51,15 @@ pub(super) struct Call {
     pub(super) goal: Goal,
     /// The writes that are not known to be confirmed.
     pub(super) writes: Vec<Write>,
+    pub(super) is_overdue: bool,
     pub(super) answer: Option<Answer>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    Confirmed,
-    Pending,
-    Stranded,
 }
 
 /// All facts about the peers at one moment.
 pub(super) struct Evidence<'a> {
     pub(super) links: &'a ActiveMap<PeerId, Link>,
     pub(super) receipts: &'a BTreeMap<KeyHash, Receipt>,
-    /// See [`crate::delivery::LinkView::may_find_keeper`].
-    pub(super) may_find_keeper: bool,
+    pub(super) view: &'a LinkView,
 }
 
 impl Call {
@@ -76,27 +75,25 @@ impl Call {
     /// `None` while the call has to wait.
     pub(super) fn decide(&mut self, evidence: &Evidence<'_>) -> Option<Answer> {
         match self.goal {
-            Goal::Confirm(write, 0) => (evidence.state(&write) == State::Confirmed).then_some(Answer::Done),
-            Goal::Confirm(write, stores) => (evidence.links.values().filter(|link| link.has_stored(&write)).count()
-                >= stores)
-                .then_some(Answer::Done),
+            Goal::Confirm(write, stores) => {
+                judge(&evidence.about(write), Quorum::of(stores)).is_confirmed().then_some(Answer::Done)
+            }
             Goal::Sync => {
-                while self.writes.pop_if(|write| evidence.is_stored(write)).is_some() {}
+                let state = |write: &Write| judge(&evidence.about(*write), Quorum::Named);
+                while self.writes.pop_if(|write| state(write) == State::Stored).is_some() {}
                 let mut answer = Answer::Done;
                 // The last write is acknowledged last, so a call that has to wait looks at one write.
                 for write in self.writes.iter().rev() {
-                    match evidence.state(write) {
+                    match state(write) {
                         State::Pending => return None,
-                        // An isolated node has asked nobody yet.
-                        State::Stranded if evidence.links.is_empty() => return None,
                         State::Stranded => answer = Answer::Stranded,
-                        State::Confirmed => {}
+                        State::Stored | State::StoredEarlier | State::Delivered => {}
                     }
                 }
                 Some(answer)
             }
             Goal::HandOver => {
-                while self.writes.pop_if(|write| evidence.is_delivered(write)).is_some() {}
+                while self.writes.pop_if(|write| evidence.about(*write).is_delivered()).is_some() {}
                 let may_take =
                     |link: &Link| link.is_pending() || link.would_take(Role::Keeper) || link.would_take(Role::Member);
                 match self.writes.is_empty() {
@@ -110,28 +107,64 @@ impl Call {
 }
 
 impl Evidence<'_> {
-    fn is_stored(&self, (key, rank): &Write) -> bool {
-        self.receipts.get(key).is_some_and(|receipt| receipt.stored >= Some(*rank))
+    fn about(&self, write: Write) -> WriteFacts<'_> {
+        WriteFacts { evidence: self, write }
+    }
+}
+
+struct WriteFacts<'a> {
+    evidence: &'a Evidence<'a>,
+    write: Write,
+}
+
+impl WriteFacts<'_> {
+    fn has_receipt(&self, acknowledged: fn(&Receipt) -> Option<Rank>) -> bool {
+        let (key, rank) = self.write;
+        self.evidence.receipts.get(&key).and_then(acknowledged) >= Some(rank)
+    }
+}
+
+fn may_store(link: &Link) -> bool {
+    link.is_pending() || link.would_take(Role::Keeper)
+}
+
+impl Facts for WriteFacts<'_> {
+    fn is_stored(&self) -> bool {
+        self.has_receipt(|receipt| receipt.stored)
     }
 
-    fn is_delivered(&self, (key, rank): &Write) -> bool {
-        self.receipts.get(key).is_some_and(|receipt| receipt.delivered >= Some(*rank))
+    fn connected_stores(&self) -> usize {
+        self.evidence.links.values().filter(|link| link.has_stored(&self.write)).count()
     }
 
-    /// A delivery confirms a write only if no reachable keeper would take it.
-    fn state(&self, write: &Write) -> State {
-        if self.is_stored(write) {
-            return State::Confirmed;
-        }
-        let may_be_keeper = |link: &Link| link.is_pending() || link.would_take(Role::Keeper);
-        if self.may_find_keeper || self.links.values().any(may_be_keeper) {
-            State::Pending
-        } else if self.is_delivered(write) {
-            State::Confirmed
-        } else if self.links.values().any(|link| link.would_take(Role::Member)) {
-            State::Pending
-        } else {
-            State::Stranded
-        }
+    /// A write is confirmed only by the call that makes it, so there is no earlier store.
+    fn counts_earlier_store(&self) -> bool {
+        false
+    }
+
+    fn named_keeper(&self) -> Option<NamedKeeper> {
+        let answer_of = |keeper: &PeerId| match self.evidence.links.get(keeper) {
+            _ if self.has_receipt(|receipt| receipt.settled) => NamedKeeper::HasStored,
+            Some(link) if may_store(link) => NamedKeeper::MayTake,
+            Some(_) => NamedKeeper::Refuses,
+            None => NamedKeeper::Unreachable,
+        };
+        self.evidence.view.named_keepers.iter().map(answer_of).max()
+    }
+
+    fn may_be_stored(&self) -> bool {
+        self.evidence.view.may_find_keeper || self.evidence.links.values().any(may_store)
+    }
+
+    fn is_delivered(&self) -> bool {
+        self.has_receipt(|receipt| receipt.delivered)
+    }
+
+    fn may_be_delivered(&self) -> bool {
+        self.evidence.links.values().any(|link| link.would_take(Role::Member))
+    }
+
+    fn is_isolated(&self) -> bool {
+        self.evidence.links.is_empty() || self.evidence.view.is_isolated
     }
 }

@@ -91,8 +91,6 @@ pub(crate) struct Machine {
     role: Role,
     /// Whether this node keeps the whole table. Otherwise it has only the keys that it writes.
     follows: bool,
-    /// Whether a reconciliation of the whole table has ended in this run.
-    has_reconciled: bool,
     /// The writers whose manifests are being built, once for each removal under way.
     frozen: Vec<PeerId>,
 
@@ -141,7 +139,6 @@ impl Machine {
             limit,
             role,
             follows,
-            has_reconciled: false,
             frozen: Vec::new(),
             view: LinkView::default(),
             demand: Demand::default(),
@@ -228,7 +225,7 @@ impl Machine {
                 if state == RowState::Unconfirmed {
                     self.note_written(key, record.rank());
                 }
-                self.notify(&record, !self.has_reconciled);
+                self.notify(&record, !self.view.has_caught_up);
                 self.insert(record, None, None);
                 self.has_unannounced = true;
             }
@@ -256,7 +253,8 @@ impl Machine {
     }
 
     fn note_written(&mut self, key: KeyHash, written: Rank) {
-        self.receipts.entry(key).or_insert(Receipt { written, stored: None, delivered: None }).written = written;
+        self.receipts.entry(key).or_insert(Receipt { written, settled: None, stored: None, delivered: None }).written =
+            written;
     }
 
     /// Whether a record is worth verifying.
@@ -277,7 +275,7 @@ impl Machine {
                 self.decline(from, growth);
                 continue;
             }
-            self.notify(&record, !self.has_reconciled && arrival != Arrival::Pushed);
+            self.notify(&record, !self.view.has_caught_up && arrival != Arrival::Pushed);
             let form = self.form_of(from, arrival);
             self.store(&record);
             self.insert(record, form, Some(from.peer));
@@ -316,7 +314,7 @@ impl Machine {
     }
 
     fn store(&mut self, record: &Record) {
-        let is_unconfirmed = self.receipts.get(&record.key_hash()).is_some_and(|it| it.stored < Some(it.written));
+        let is_unconfirmed = self.receipts.get(&record.key_hash()).is_some_and(|it| it.settled < Some(it.written));
         let state = if is_unconfirmed { RowState::Unconfirmed } else { RowState::Settled };
         self.effects.push(Effect::Put(ValueRow { record: record.clone(), state }));
     }
@@ -376,7 +374,7 @@ impl Machine {
         let accepted: Vec<Record> = self.voided.values().filter(|record| is_accepted(record)).cloned().collect();
         for record in accepted {
             if self.lacks(&record) {
-                self.notify(&record, !self.has_reconciled);
+                self.notify(&record, !self.view.has_caught_up);
                 self.store(&record);
                 self.insert(record, Some(Form::Offer), None);
             }

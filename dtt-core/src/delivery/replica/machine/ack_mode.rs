@@ -8,7 +8,6 @@ use crate::{
         io::{Action, TaskId},
         links::Link,
     },
-    gossip::NeighborKind,
     wire::v2::replication::{AckMode, WatchRequest},
 };
 
@@ -38,14 +37,15 @@ impl Replica {
             self.note_wait();
         }
         for (peer, link) in self.links.by_peer.active_mut() {
-            let Some(number) = link.watch else { continue };
-            // A leaf acknowledges nothing.
-            let is_leaf = matches!(link.kind, NeighborKind::Leaf | NeighborKind::ReadingLeaf);
-            let is_prompt = self.ack_mode.is_prompt_for(link.is_keeper());
-            let differs = link.ack_mode.is_some_and(|sent| sent.is_prompt_for(link.is_keeper()) != is_prompt);
-            if differs && link.is_reconciled() && !is_leaf {
-                link.ack_mode = Some(self.ack_mode);
-                let task = TaskId { peer: *peer, number };
+            if !link.is_reconciled() || link.is_leaf() {
+                continue;
+            }
+            let is_keeper = link.is_keeper();
+            let Some(watch) = link.watch_mut() else { continue };
+            let is_prompt = self.ack_mode.is_prompt_for(is_keeper);
+            if watch.ack_mode.is_some_and(|sent| sent.is_prompt_for(is_keeper) != is_prompt) {
+                watch.ack_mode = Some(self.ack_mode);
+                let task = TaskId { peer: *peer, number: watch.number };
                 self.actions.push_back(Action::Request(task, WatchRequest::SetAckMode(self.ack_mode)));
             }
         }

@@ -5,14 +5,16 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
+        sync_report::SyncOutcome,
         timeline::Millis,
     },
     delivery::{
         replica::{
             catch_up::{CatchUp, Scope},
+            confirmation::{Quorum, State},
             index::Phase,
-            io::{Action, CallId, Outbox, Output, TaskId},
-            ledger::{self, Evidence, State},
+            io::{Action, CallId, Outbox, Output, Stamp, TaskId},
+            ledger::{self, Evidence},
             links::{Link, Subject, Upload},
             session::History,
         },
@@ -29,14 +31,38 @@ impl Replica {
             self.note_wait();
         }
         let mut unstored = outbox.clone();
-        unstored.retain(|(id, numbers)| !self.evidence().unstored(id, numbers).is_empty());
+        unstored.retain(|(id, numbers)| !self.is_stored(id, numbers));
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
-        // An outbox and `delivery.keepers` need the keepers' answers even if the node takes no messages.
-        let needs_answers = self.takes_messages() || self.index.has_log() || !self.links.required.is_empty();
-        let catch_up = needs_answers.then(|| CatchUp::new(self.links.tick(), Scope::Messages));
-        self.syncs.insert(call, SyncCall { catch_up, since: self.now, unstored });
-        self.renew_watches(|link| link.is_connected() && link.own_from > Some(oldest));
+        let stamp = self.links.tick();
+        let catch_up = self.syncs_by_catch_up().then(|| CatchUp::new(stamp, Scope::Messages));
+        self.syncs.insert(call, SyncCall { catch_up, since: self.now, stamp, unstored });
+        self.renew_watches(|link| link.omits_acks_of(oldest));
         outbox
+    }
+
+    /// An outbox and `delivery.keepers` need the keepers' answers even if the node takes no messages.
+    pub(crate) fn syncs_by_catch_up(&self) -> bool {
+        self.takes_messages() || self.index.has_log() || !self.links.required.is_empty()
+    }
+
+    /// Whether `sync` needs no further receipt for these messages.
+    fn is_stored(&self, id: &SessionId, numbers: &Ranges) -> bool {
+        self.evidence().state(id, numbers, Quorum::Named) == State::Stored
+    }
+
+    /// A stamp for [`Replica::has_keeper_answered`].
+    pub(crate) fn stamp(&mut self) -> Stamp {
+        self.links.tick()
+    }
+
+    pub(crate) fn has_keeper_answered(&self, since: Stamp) -> bool {
+        [Subject::Messages, Subject::Values].into_iter().any(|subject| self.links.has_keeper_answered(subject, since))
+    }
+
+    /// Whether a keeper has stored the newest message of the present session. `None` if there is none.
+    pub(crate) fn is_newest_stored(&self) -> Option<bool> {
+        let end = ledger::published_end(&self.index, &self.index.own);
+        Some(self.evidence().unstored(&self.index.own, &Ranges::of(end.checked_sub(1)?, end)).is_empty())
     }
 
     /// The program has got the answer of a `sync`, so no later call answers for these messages.
@@ -89,9 +115,14 @@ impl Replica {
             self.directory.link_to_all(self.now, &mut self.links);
         }
         if is_asking {
-            let found = self.links.active_peers(|link| !link.is_neighbor && link.is_source() && link.is_connected());
-            for peer in found.into_iter().chain(self.links.required.clone()) {
+            let is_source = |link: &Link| link.is_keeper() || link.source_for(Stamp::MAX).is_some();
+            for peer in self.links.active_peers(|link| !link.is_neighbor() && is_source(link) && link.is_connected()) {
                 self.links.need(self.now, peer);
+            }
+        }
+        if is_asking || has_met && (!self.syncs.is_empty() || self.demand.awaits_named_keepers) {
+            for keeper in self.links.required.clone() {
+                self.links.need(self.now, keeper);
             }
         }
         let keepers = self.directory.others().filter(|_| self.demand.follows_keepers);
@@ -107,8 +138,8 @@ impl Replica {
         // An idle link needs a round only for a catch-up that is still asking its members.
         let is_asking = self.message_catch_ups().any(CatchUp::is_asking);
         let links = self.links.active_remote().chain(self.links.by_peer.idle().take_while(|_| is_asking));
-        for (peer, link) in links.filter(|(_, link)| link.is_reconciled() && link.round.is_none()) {
-            if !link.has_searched || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link)) {
+        for (peer, link) in links.filter(|(_, link)| link.is_reconciled() && !link.is_in_round()) {
+            if !link.rounds().has_searched || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link)) {
                 due.push(*peer);
             }
         }
@@ -121,13 +152,15 @@ impl Replica {
         let round = self.links.clock();
         let uploaded = self.links.uploaded;
         let link = self.links.open(peer);
-        if let (Some(number), Some(_)) = (link.watch, link.search) {
-            link.round = Some(round);
-            self.actions.push_back(Action::Request(TaskId { peer, number }, WatchRequest::Round));
+        if link.rounds().search.is_some()
+            && let Some(watch) = link.watch_mut()
+        {
+            watch.round = Some(round);
+            self.actions.push_back(Action::Request(TaskId { peer, number: watch.number }, WatchRequest::Round));
             return;
         }
         // An earlier release needs a new watch for each round. That would discard the end of an upload which an earlier call waits for.
-        let is_uploading = link.upload == Upload::Awaited && uploaded < link.answered(Subject::Messages);
+        let is_uploading = link.upload() == Upload::Awaited && uploaded < link.answered(Subject::Messages);
         if !is_uploading {
             self.renew_watch(peer);
         }
@@ -138,14 +171,14 @@ impl Replica {
     pub(super) fn needs_distant_keepers(&self, since: Millis, id: &SessionId, numbers: &Ranges, stores: usize) -> bool {
         let evidence = self.evidence();
         let is_meeting_keeper =
-            self.links.any_active(|link| link.is_neighbor && link.is_keeper() && link.is_connecting());
+            self.links.any_active(|link| link.is_neighbor() && link.is_keeper() && link.is_connecting());
         let has_willing = is_meeting_keeper || evidence.willing_neighbors(id, numbers) >= stores;
         let is_slow = self.now >= since + self.neighbor_patience();
-        !has_willing || is_slow || evidence.state(id, numbers) != State::Pending && stores == 1
+        !has_willing || is_slow || evidence.state(id, numbers, Quorum::Any) != State::Pending && stores == 1
     }
 
     /// How long gossip and the neighbors may take to get a message stored.
-    pub(super) fn neighbor_patience(&self) -> Millis {
+    pub(crate) fn neighbor_patience(&self) -> Millis {
         ms(timers::FAR_WAIT).min(ms(self.index.config.gap_wait()) / 4)
     }
 
@@ -160,13 +193,11 @@ impl Replica {
     }
 
     /// `None` while the call has to wait.
-    fn answer_of(&mut self, sync: &mut SyncCall) -> Option<bool> {
+    fn answer_of(&mut self, sync: &mut SyncCall) -> Option<SyncOutcome> {
         let stranded = self.count_stranded(sync);
         let is_complete = match &mut sync.catch_up {
             Some(catch_up) => self.end_of_catch_up(catch_up)?,
-            // An isolated node has asked nobody yet.
-            None if stranded != Some(0) && !self.links.any_remote(Link::is_reconciled) => return None,
-            None => true,
+            None => sync.unstored.is_empty() || !self.links.has_lost_keeper(Subject::Messages, sync.stamp),
         };
         let stranded = stranded?;
         if let Some(catch_up) = &sync.catch_up {
@@ -174,8 +205,9 @@ impl Replica {
         }
         if stranded > 0 {
             tracing::warn!(target: "dtt::topic", "no reachable member takes {stranded} messages of this node");
+            return Some(SyncOutcome::MessagesLost);
         }
-        Some(stranded == 0 && is_complete)
+        Some(if is_complete { SyncOutcome::Complete } else { SyncOutcome::KeeperLost })
     }
 
     /// `None` while the catch-up or an upload goes on. Otherwise, whether both are complete.
@@ -189,21 +221,18 @@ impl Replica {
 
     /// How many of a call's messages no reachable member would take. `None` while a message is pending.
     fn count_stranded(&mut self, sync: &mut SyncCall) -> Option<u64> {
-        while sync.unstored.pop_if(|(id, numbers)| self.evidence().unstored(id, numbers).is_empty()).is_some() {}
+        while sync.unstored.pop_if(|(id, numbers)| self.is_stored(id, numbers)).is_some() {}
         let mut stranded = 0;
         // The newest message is confirmed last, so a call that has to wait looks at one session.
         for (id, numbers) in sync.unstored.iter().rev() {
             let unstored = self.evidence().unstored(id, numbers);
-            if unstored.is_empty() {
-                continue;
-            }
-            if self.needs_distant_keepers(sync.since, id, &unstored, 1) {
+            if !unstored.is_empty() && self.needs_distant_keepers(sync.since, id, &unstored, 1) {
                 self.directory.link_to_all(self.now, &mut self.links);
             }
-            match self.evidence().state(id, &unstored) {
+            match self.evidence().state(id, numbers, Quorum::Named) {
                 State::Pending => return None,
                 State::Stranded => stranded += self.evidence().undelivered(id, &unstored).count(),
-                State::Stored | State::Delivered => {}
+                State::Stored | State::StoredEarlier | State::Delivered => {}
             }
         }
         Some(stranded)
@@ -211,7 +240,7 @@ impl Replica {
 
     /// Keeps the links open on which a keeper is taking this node's messages. Returns whether there is any.
     fn keep_uploads_open(&mut self) -> bool {
-        let keepers = self.links.peers(|link| link.upload == Upload::Awaited);
+        let keepers = self.links.peers(|link| link.upload() == Upload::Awaited);
         for keeper in &keepers {
             self.links.need(self.now, *keeper);
         }

@@ -7,8 +7,10 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
+        sync_report::SyncOutcome,
     },
     delivery::replica::{
+        confirmation::{Quorum, State},
         io::{Action, CallId, TaskId},
         ledger,
     },
@@ -25,11 +27,11 @@ impl Replica {
         self.note_wait();
         let mut confirm = ConfirmCall { since: self.now, id, number, stores, stored_by: None };
         if self.is_confirmed(call, &mut confirm) {
-            self.actions.push_back(Action::Answer(call, true));
+            self.actions.push_back(Action::Answer(call, SyncOutcome::Complete));
             return true;
         }
         self.confirms.insert(call, confirm);
-        self.renew_watches(|link| link.is_connected() && link.own_from > Some(session));
+        self.renew_watches(|link| link.omits_acks_of(session));
         true
     }
 
@@ -52,7 +54,7 @@ impl Replica {
         confirms.retain(|call, confirm| {
             let is_confirmed = self.is_confirmed(*call, confirm);
             if is_confirmed {
-                self.actions.push_back(Action::Answer(*call, true));
+                self.actions.push_back(Action::Answer(*call, SyncOutcome::Complete));
             }
             !is_confirmed
         });
@@ -62,14 +64,9 @@ impl Replica {
     fn is_confirmed(&mut self, call: CallId, confirm: &mut ConfirmCall) -> bool {
         let ConfirmCall { since, id, number, stores, .. } = *confirm;
         let message = Ranges::of(number, number + 1);
-        let evidence = self.evidence();
-        let mut keepers: BTreeSet<PeerId> = evidence.stored_by(&id, number).collect();
-        keepers.extend(confirm.stored_by.iter().flatten());
-        let is_stored = match stores {
-            0 => evidence.unstored(&id, &message).is_empty(),
-            _ => keepers.len() >= stores,
-        };
-        if is_stored {
+        let quorum = Quorum::of(stores);
+        let queried = confirm.stored_by.clone().unwrap_or_default();
+        if self.evidence().state_with(&id, &message, quorum, &queried) == State::Stored {
             return true;
         }
         if self.needs_distant_keepers(since, &id, &message, stores.max(1)) {
@@ -80,7 +77,7 @@ impl Replica {
             confirm.stored_by = Some(BTreeSet::new());
             self.directory.link_to_all(self.now, &mut self.links);
         }
-        self.evidence().confirms(&id, number, stores)
+        self.evidence().state(&id, &message, quorum).is_confirmed()
     }
 
     /// Asks the keepers without a link, once. Returns whether their answers are worth waiting for.

@@ -11,9 +11,8 @@ use crate::{
     },
     delivery::{
         replica::{
-            catch_up::CatchUp,
             io::Action,
-            links::{Link, LinkState},
+            links::{Link, LinkState, Reason},
         },
         timers::{self, ms},
     },
@@ -25,7 +24,18 @@ impl Replica {
     /// The keepers that are not known to be out of reach.
     pub(crate) fn keepers(&self) -> BTreeSet<PeerId> {
         let known = self.links.active_peers(Link::is_keeper).into_iter().chain(self.directory.others());
-        known.filter(|peer| self.links.get(peer).is_none_or(|link| link.failing.is_none())).collect()
+        known.filter(|peer| self.links.get(peer).is_none_or(|link| !link.is_failing())).collect()
+    }
+
+    /// A watch has begun, so its two ends agree on the time.
+    pub(super) fn note_accepted_clock(&mut self) {
+        self.latest_offset = Some(self.offset);
+        self.directory.expire(self.unix_ms());
+    }
+
+    /// The time by the wall clock as a peer last accepted it.
+    fn unix_ms(&self) -> u64 {
+        (self.now - self.latest_offset.unwrap_or(self.offset)) as u64
     }
 
     pub(super) fn advertise(&mut self) {
@@ -74,14 +84,14 @@ impl Replica {
     fn is_weaker_neighbor(&self, link: &Link) -> bool {
         let own = self.capacity.unwrap_or_default();
         let keeps_as_much =
-            link.keeper.is_some_and(|theirs| theirs.iter().zip(own).all(|(theirs, own)| *theirs >= own));
+            link.capacity().is_some_and(|theirs| theirs.iter().zip(own).all(|(theirs, own)| *theirs >= own));
         // A neighbor of which nothing is known yet leaves the verdict as it is.
         let is_known = link.is_reconciled() || self.has_weaker_neighbor;
-        link.is_neighbor && link.kind != NeighborKind::Leaf && is_known && !keeps_as_much
+        link.is_neighbor() && link.kind() != NeighborKind::Leaf && is_known && !keeps_as_much
     }
 
     pub(super) fn has_reconciled_neighbor(&self) -> bool {
-        self.links.any_remote(|link| link.is_neighbor && link.is_reconciled())
+        self.links.any_remote(|link| link.is_neighbor() && link.is_reconciled())
     }
 
     pub(super) fn advertise_by(&mut self, at: Millis) {
@@ -103,7 +113,9 @@ impl Replica {
     pub(super) fn merge_directory(&mut self, advertisements: Vec<Advertisement>, suspected: Vec<(PeerId, u64)>) {
         let mut new_keepers = Vec::new();
         for new in advertisements {
-            if self.directory.merge(self.unix_ms(), &new) {
+            // The clock may have been corrected since a peer last accepted it, or may have gone wrong.
+            let present_ms = (self.now - self.offset) as u64;
+            if self.directory.merge(present_ms, &new) || self.directory.merge(self.unix_ms(), &new) {
                 self.watchers.directory_changed();
                 if new.keeper != self.index.own.author {
                     new_keepers.push(new.keeper);
@@ -130,33 +142,24 @@ impl Replica {
         }
     }
 
-    /// The failure detector has declared a neighbor dead. To a catch-up that is asking, this counts as a failed dial.
-    pub(crate) fn note_dead(&mut self, peer: PeerId) {
-        if !self.catch_ups().any(CatchUp::is_asking) {
-            return;
-        }
-        let stamp = self.links.tick();
-        if let Some(link) = self.links.get_mut(&peer) {
-            link.failed_at = stamp;
-        }
-        self.suspect(peer);
-    }
-
-    /// Whether a neighbor that leaves is dialed once more. It may be alive, since gossip also replaces living neighbors.
-    pub(super) fn stays_linked(&self, peer: &PeerId) -> bool {
+    /// Whether a former neighbor is a keeper that is dialed once more.
+    pub(super) fn is_keeper_worth_a_dial(&self, peer: &PeerId) -> bool {
         let Some(link) = self.links.get(peer) else { return false };
-        let is_unfinished = link.is_keeper() && (link.state == LinkState::Reconciling || !link.backlog.is_empty());
+        let is_unfinished =
+            link.is_keeper() && (link.state() == LinkState::Reconciling || !link.fetch.backlog.is_empty());
         // If such a keeper is gone, its entry must not keep living keepers out of the directory.
         let may_displace = self.directory.has_enough_keepers() && self.directory.unsuspected().any(|it| it == *peer);
-        link.is_due || is_unfinished || may_displace
+        is_unfinished || may_displace
     }
 
     /// Has a keeper's index seen once more. A neighbor's index is followed anyway.
     fn visit(&mut self, keeper: PeerId) {
         let link = self.links.open(keeper);
-        link.is_due = !link.is_reconciled();
-        link.needed_at = if link.is_reconciled() { link.needed_at.and(Some(self.now)) } else { None };
-        if link.failing.is_some() {
+        link.await_reconciliation(Reason::Visit);
+        if link.is_reconciled() {
+            link.need(self.now);
+        }
+        if link.is_failing() {
             self.restart(keeper);
         }
         self.run_by(self.now);

@@ -30,7 +30,7 @@ impl Replica {
         }
         self.index.interest = Interest::AllMessages;
         // The rounds so far have said nothing of other authors.
-        for peer in self.links.peers(|link| link.watch.is_some()) {
+        for peer in self.links.peers(|link| link.watch().is_some()) {
             self.restart(peer);
         }
         if self.index.has_log() {
@@ -42,8 +42,8 @@ impl Replica {
     }
 
     pub(crate) fn set_kind(&mut self, neighbor: PeerId, kind: NeighborKind) {
-        if self.links.get(&neighbor).is_some_and(|link| link.is_neighbor && link.kind != kind) {
-            self.links.open(neighbor).kind = kind;
+        if self.links.get(&neighbor).is_some_and(|link| link.is_neighbor() && link.kind() != kind) {
+            self.links.open(neighbor).set_kind(kind);
             self.retain_messages_for(neighbor);
             self.run_by(self.now);
         }
@@ -51,10 +51,10 @@ impl Replica {
 
     /// Keeps a backlog for a peer that is a neighbor, takes messages and acknowledges them.
     pub(super) fn retain_messages_for(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor && link.is_connected()) else { return };
-        if link.kind == NeighborKind::Leaf {
+        let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor() && link.is_connected()) else { return };
+        if link.kind() == NeighborKind::Leaf {
             self.index.backlog.remove_neighbor(&peer);
-        } else if !link.is_legacy && self.index.config.log_size() > 0 {
+        } else if !link.is_legacy() && self.index.config.log_size() > 0 {
             self.index.backlog.add_neighbor(peer);
         }
     }

@@ -14,7 +14,7 @@ use crate::{
         timeline::Millis,
     },
     delivery::{
-        replica::{index::age, io::TaskId, ledger},
+        replica::{index::age, io::TaskId, ledger, links::Link},
         timers::ms,
     },
 };
@@ -49,11 +49,17 @@ impl Replica {
         let Some(link) = self.links.get(peer) else { return BTreeSet::new() };
         let evidence = self.evidence();
         let mut awaited: BTreeSet<_> = self.confirms.values().map(|confirm| (confirm.id, confirm.number)).collect();
-        awaited.retain(|(id, number)| !link.acks.get(id).is_some_and(|ack| ack.covers(*number)));
+        awaited.retain(|(id, number)| !link.ack(id).is_some_and(|ack| ack.covers(*number)));
         for sync in self.syncs.values() {
             let open = sync.unstored.iter().flat_map(|(id, numbers)| {
                 let unstored = evidence.unstored(id, numbers);
-                let open = if link.is_keeper() { unstored } else { evidence.undelivered(id, &unstored) };
+                let open = if self.links.required.contains(peer) {
+                    ledger::unacknowledged(link, id, numbers)
+                } else if link.is_keeper() {
+                    unstored
+                } else {
+                    evidence.undelivered(id, &unstored)
+                };
                 let ranges: Vec<_> = open.iter().collect();
                 ranges.into_iter().flat_map(|(first, end)| first..end).map(|number| (*id, number))
             });
@@ -64,15 +70,15 @@ impl Replica {
 
     /// Whether a watch has not been replaced.
     pub(crate) fn is_watching(&self, task: TaskId) -> bool {
-        self.links.get(&task.peer).is_some_and(|link| link.watch == Some(task.number))
+        self.links.get(&task.peer).is_some_and(|link| link.watch_number() == Some(task.number))
     }
 
     /// A peer has said that it has one message.
     pub(crate) fn acknowledged(&mut self, task: TaskId, is_keeper: bool, (id, number): (SessionId, u64)) {
         let now = self.now;
         ledger::record(&mut self.index, id, is_keeper, &Ranges::of(number, number + 1));
-        if let Some(link) = self.watched(task) {
-            let ack = link.acks.entry(id).or_default();
+        if let Some(watch) = self.watched(task).and_then(Link::watch_mut) {
+            let ack = watch.acks.entry(id).or_default();
             ack.confirmed.insert(number);
             ack.advanced_at = Some(now);
         }

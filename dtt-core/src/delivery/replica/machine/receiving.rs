@@ -85,10 +85,10 @@ impl Replica {
     /// Returns the time by which the message existed, or `None` if it is ignored.
     fn admit_response(&mut self, &Verified { id, number, sent_ms, .. }: &Verified, task: TaskId) -> Option<Millis> {
         let link = self.links.get_mut(&task.peer)?;
-        let is_legacy = link.is_legacy;
-        let has_room = self.index.has_room_for(&id, number) || link.watch == Some(task.number);
+        let is_legacy = link.is_legacy();
+        let has_room = self.index.has_room_for(&id, number) || link.watch_number() == Some(task.number);
         let mut has_progress = false;
-        if let Some(want) = link.want.as_mut().filter(|want| want.number == task.number) {
+        if let Some(want) = link.fetch.want.as_mut().filter(|want| want.number == task.number) {
             let was_wanted = want.sessions.get_mut(&id).is_some_and(|numbers| numbers.remove(number));
             want.has_progress |= was_wanted && has_room;
             has_progress = want.has_progress;
@@ -125,10 +125,11 @@ impl Replica {
         self.index.vacate(&id, number);
         self.index.break_offer(self.now, id);
         for (peer, link) in self.links.by_peer.active_mut() {
-            let is_offered = link.is_legacy || link.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
+            let is_offered =
+                link.is_legacy() || link.fetch.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
             if is_offered && (*peer == source || !link.is_keeper()) {
                 link.fail(self.now, id, &Ranges::of(number, number + 1));
-                link.needed_at = Some(self.now);
+                link.need(self.now);
             }
         }
         self.index.touch(id);
@@ -139,18 +140,18 @@ impl Replica {
         let now = self.now;
         let is_complete = end == WantEnd::Complete;
         let Some(link) = self.links.get_mut(&task.peer) else { return };
-        let Some(want) = link.want.take_if(|want| want.number == task.number) else { return };
-        link.timeouts = if is_complete { 0 } else { link.timeouts + 1 };
+        let Some(want) = link.fetch.want.take_if(|want| want.number == task.number) else { return };
+        link.fetch.timeouts = if is_complete { 0 } else { link.fetch.timeouts + 1 };
         // An earlier release is asked blindly, so it is no fault if it has nothing.
-        let is_excused = is_complete && link.is_legacy || end == WantEnd::Slow;
+        let is_excused = is_complete && link.is_legacy() || end == WantEnd::Slow;
         if want.has_progress || end == WantEnd::Resumable {
-            link.strikes = 0;
-            if link.is_legacy {
-                link.retries = 0;
+            link.fetch.strikes = 0;
+            if link.is_legacy() {
+                link.fetch.retries = 0;
             }
         } else if !is_excused {
-            link.want_at = now + ms(timers::WANT_BACKOFF.delay(link.strikes));
-            link.strikes += 1;
+            link.fetch.want_at = now + ms(timers::WANT_BACKOFF.delay(link.fetch.strikes));
+            link.fetch.strikes += 1;
         }
         for (id, unsent) in &want.sessions {
             if is_complete && !unsent.is_empty() {

@@ -3,7 +3,10 @@
 use super::Replica;
 use crate::{
     base::ids::PeerId,
-    delivery::replica::io::{Action, SearchEvent},
+    delivery::replica::{
+        io::{Action, SearchEvent},
+        links::Reason,
+    },
     discovery::findings::Findings,
     wire::v2::replication::SearchStatus,
 };
@@ -26,7 +29,7 @@ impl Replica {
         let Some(deadline) = self.search.deadline() else { return };
         // A witness may have reconciled before the lookup has failed.
         let witness = self.links.remote().find_map(|(peer, link)| {
-            let (said_at, status) = link.search.filter(|_| link.is_reconciled())?;
+            let (said_at, status) = link.rounds().search.filter(|_| link.is_reconciled())?;
             self.search.is_witness(said_at, status).then_some((*peer, status))
         });
         if witness.is_some() || self.search.is_due_to_end(self.now) {
@@ -36,7 +39,7 @@ impl Replica {
         // Until there is a neighbor, discovery dials these members. In an established swarm, that neighbor is a witness.
         if self.has_reconciled_neighbor() {
             for member in self.search.untried() {
-                self.links.open(member).is_found = true;
+                self.links.open(member).await_reconciliation(Reason::Search);
             }
         }
     }
@@ -46,7 +49,7 @@ impl Replica {
             return;
         }
         self.search.end(self.now, witness.map(|(_, status)| status));
-        let is_distant = |peer: &PeerId| self.links.get(peer).is_none_or(|link| !link.is_neighbor);
+        let is_distant = |peer: &PeerId| self.links.get(peer).is_none_or(|link| !link.is_neighbor());
         let witness = witness.map(|(peer, _)| peer).filter(is_distant);
         self.actions.push_back(Action::Search(SearchEvent::Ended { distant_witness: witness }));
         self.watchers.wake_all();

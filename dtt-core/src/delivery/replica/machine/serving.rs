@@ -34,6 +34,7 @@ impl Replica {
         wakeup: Arc<dyn Wakeup>,
     ) -> (TaskId, Hello, Reconciler) {
         self.load();
+        self.note_accepted_clock();
         self.is_mixed |= !watch.has_log;
         self.watcher_calls(peer);
         let task = self.new_task(peer);
@@ -69,7 +70,7 @@ impl Replica {
 
     /// A watcher begins a round. If it is no neighbor, it may have messages that this keeper lacks.
     pub(in crate::delivery::replica) fn watcher_calls(&mut self, peer: PeerId) {
-        let is_watched = self.links.get(&peer).is_some_and(|link| link.failing.is_none());
+        let is_watched = self.links.get(&peer).is_some_and(|link| !link.is_failing());
         if self.capacity.is_some() && self.watch_back(peer) && !is_watched {
             self.restart(peer);
         }
@@ -92,7 +93,7 @@ impl Replica {
     /// Opens a link to a watcher, or keeps it open. Returns false if there are too many links.
     fn watch_back(&mut self, peer: PeerId) -> bool {
         let has_room = self.links.get(&peer).is_some()
-            || self.links.active_remote().filter(|(_, link)| !link.is_neighbor).count() < MAX_LINKS;
+            || self.links.active_remote().filter(|(_, link)| !link.is_neighbor()).count() < MAX_LINKS;
         if has_room {
             self.links.need(self.now, peer);
         }
@@ -139,7 +140,8 @@ impl Replica {
         let Some(link) = self.links.get(&author).filter(|link| link.is_reconciled()) else { return false };
         let is_asked = |id: &SessionId| id.session <= last_session;
         let asked = |id: &SessionId| Ranges::of(0, if id.session < last_session { u64::MAX } else { end });
-        let mut offered = link.offers.range(sessions_of(author, 0)).map(|(id, _)| id).take_while(|id| is_asked(id));
+        let mut offered =
+            link.fetch.offers.range(sessions_of(author, 0)).map(|(id, _)| id).take_while(|id| is_asked(id));
         if offered.any(|id| link.has_promised(id, &self.index.holes(id, u64::MAX).within(&asked(id)))) {
             return false;
         }
@@ -174,7 +176,7 @@ impl Replica {
         if !has_recent_message {
             return BTreeSet::new();
         }
-        let neighbors = self.links.peers(|link| link.is_neighbor && !link.is_legacy && link.failing.is_none());
+        let neighbors = self.links.peers(|link| link.is_neighbor() && !link.is_legacy() && !link.is_failing());
         neighbors.into_iter().chain(self.watchers.peers()).collect()
     }
 

@@ -3,58 +3,103 @@
 
 use super::Replica;
 use crate::{
-    base::ids::PeerId,
+    base::{ids::PeerId, sync_report::SyncOutcome},
+    config::DeliveryConfig,
     delivery::replica::{
         catch_up::{CatchUp, Scope},
-        io::{Action, CallId, Demand, LinkView, OnPartial, OpenLink, Stamp},
-        links::{Link, Subject},
+        io::{Action, CallId, Demand, LinkView, OpenLink, Purpose, Stamp},
+        links::Links,
     },
     gossip::NeighborKind,
 };
 
+/// The first catch-up on the whole table. What it brings has the flag `replayed`.
+#[derive(Debug, Default)]
+pub(super) enum Replay {
+    /// The node is a leaf, whose rounds have covered only its own keys.
+    NotBegun,
+    /// The program reads no values, so the catch-up opens no link. Otherwise each join would dial all keepers.
+    Unobserved(CatchUp),
+    Observed(CatchUp),
+    #[default]
+    Ended,
+}
+
+impl Replay {
+    const SCOPE: Scope = Scope::Values(Purpose::Read);
+
+    pub(super) fn new(config: &DeliveryConfig) -> Self {
+        if config.publish_only() { Self::NotBegun } else { Self::Unobserved(CatchUp::new(Links::START, Self::SCOPE)) }
+    }
+
+    pub(super) fn observed(&self) -> Option<&CatchUp> {
+        if let Self::Observed(catch_up) = self { Some(catch_up) } else { None }
+    }
+}
+
 impl Replica {
     /// Answers `call` when the node has caught up on values. A round counts if its stamp is the returned one, or later.
-    pub(crate) fn catch_up_values(&mut self, call: CallId, on_partial: OnPartial) -> Stamp {
+    pub(crate) fn catch_up_values(&mut self, call: CallId, purpose: Purpose) -> Stamp {
         let since = self.links.tick();
-        self.value_calls.insert(call, CatchUp::new(since, Scope::Values(on_partial)));
+        self.value_calls.insert(call, CatchUp::new(since, Scope::Values(purpose)));
         self.run_by(self.now);
         since
     }
 
+    /// The program reads values. Returns the stamp of a catch-up that begins for this.
+    pub(crate) fn observe_values(&mut self) -> Option<Stamp> {
+        let mut begun = None;
+        self.replay = match std::mem::take(&mut self.replay) {
+            Replay::NotBegun => {
+                let since = self.links.tick();
+                begun = Some(since);
+                Replay::Observed(CatchUp::new(since, Replay::SCOPE))
+            }
+            Replay::Unobserved(catch_up) | Replay::Observed(catch_up) => Replay::Observed(catch_up),
+            Replay::Ended => return None,
+        };
+        self.run_by(self.now);
+        begun
+    }
+
     pub(super) fn answer_value_calls(&mut self) {
+        let mut replay = std::mem::take(&mut self.replay);
         let mut calls = std::mem::take(&mut self.value_calls);
         let mut answers = Vec::new();
         let sources = self.sources();
-        calls.retain(|call, catch_up| {
-            let has_ended = catch_up.has_heard_all(&sources);
-            if has_ended {
-                answers.push(Action::Answer(*call, !catch_up.is_partial(&self.links)));
-            }
-            !has_ended
-        });
+        if let Replay::Unobserved(catch_up) | Replay::Observed(catch_up) = &mut replay
+            && catch_up.has_ended(&self.index, &sources)
+        {
+            replay = Replay::Ended;
+        }
+        for (call, catch_up) in calls.extract_if(.., |_, catch_up| catch_up.has_ended(&self.index, &sources)) {
+            let outcome =
+                if catch_up.is_partial(&self.links) { SyncOutcome::KeeperLost } else { SyncOutcome::Complete };
+            answers.push(Action::Answer(call, outcome));
+        }
         self.actions.extend(answers);
         self.value_calls = calls;
+        self.replay = replay;
     }
 
     /// The table has all that a peer had at this stamp.
     pub(crate) fn values_reconciled(&mut self, peer: PeerId, generation: Stamp, round: Stamp) {
-        if self.links.get(&peer).is_some_and(|link| link.generation == generation) {
-            self.links.note_answer(peer, Subject::Values, round);
+        if let Some(link) = self.links.get_mut(&peer).filter(|link| link.generation() == generation) {
+            link.end_round_of_values(round);
+            self.links.note_keeper_facts(peer);
             self.run_by(self.now);
         }
     }
 
     /// The watch of a peer's values has ended. That ends the link's other watch too, and both begin again after the link's backoff.
     pub(crate) fn values_watch_ended(&mut self, peer: PeerId, generation: Stamp) {
-        let Some(link) = self.links.get(&peer).filter(|link| link.generation == generation) else { return };
-        let has_other_ended = link.carries_only_values;
-        let other = link.watch;
-        self.links.begin_generation(&peer);
-        self.run_by(self.now);
-        if !has_other_ended {
-            self.actions.extend(other.map(Action::Cancel));
+        let Some(link) = self.links.get(&peer).filter(|link| link.generation() == generation) else { return };
+        if !link.carries_only_values() {
+            self.actions.extend(link.watch_number().map(Action::Cancel));
             self.begin_backoff(peer);
         }
+        self.links.begin_generation(&peer);
+        self.run_by(self.now);
     }
 
     pub(crate) fn set_demand(&mut self, demand: Demand) {
@@ -64,10 +109,14 @@ impl Replica {
 
     /// Brings the one view that the values have up to date. Returns whether it has changed.
     pub(crate) fn update_link_view(&mut self, view: &mut LinkView) -> bool {
-        let may_find_keeper = self.search.is_running()
-            || self.links.any_active(Link::may_be_keeper)
-            || self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
-        let mut has_changed = std::mem::replace(&mut view.may_find_keeper, may_find_keeper) != may_find_keeper;
+        let before = (view.may_find_keeper, view.is_isolated, view.has_caught_up);
+        let evidence = self.evidence();
+        let has_untried_keeper = self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
+        view.may_find_keeper = evidence.may_find_keeper() || has_untried_keeper && !evidence.is_offline();
+        view.is_isolated = self.links.is_isolated();
+        view.has_caught_up = matches!(self.replay, Replay::Ended);
+        view.named_keepers.clone_from(&self.links.required);
+        let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.has_caught_up);
         let deactivated = std::mem::take(&mut self.links.deactivated);
         for peer in self.links.active_remote().map(|(peer, _)| peer).chain(&deactivated) {
             match (view.links.binary_search_by_key(peer, |link| link.peer), self.open_link(peer)) {
@@ -84,14 +133,15 @@ impl Replica {
 
     fn open_link(&self, peer: &PeerId) -> Option<OpenLink> {
         let link = self.links.get(peer)?;
-        let is_open = (link.failing.is_none() || link.carries_only_values) && (link.is_neighbor || !self.is_paused);
+        let is_open = (!link.is_failing() || link.carries_only_values()) && (link.is_neighbor() || !self.is_paused);
         is_open.then(|| OpenLink {
             peer: *peer,
-            generation: link.generation,
-            is_neighbor: link.is_neighbor,
-            is_host: link.kind == NeighborKind::Host,
-            is_listed: !link.is_neighbor && self.directory.get(peer).is_some(),
-            is_needed: !link.is_neighbor && link.is_needed(self.now),
+            generation: link.generation(),
+            is_neighbor: link.is_neighbor(),
+            is_host: link.kind() == NeighborKind::Host,
+            is_listed: !link.is_neighbor()
+                && (self.directory.get(peer).is_some() || self.links.required.contains(peer)),
+            is_needed: !link.is_neighbor() && link.is_needed(self.now),
         })
     }
 

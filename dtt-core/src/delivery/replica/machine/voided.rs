@@ -47,6 +47,6 @@ impl Replica {
     /// The keepers include those that are out of reach.
     pub(crate) fn reconciled_neighbors_and_keepers(&self) -> (Vec<PeerId>, Vec<PeerId>) {
         let keepers = self.links.peers(Link::is_keeper).into_iter().chain(self.directory.others());
-        (self.links.peers(|link| link.is_neighbor && link.is_reconciled()), keepers.collect())
+        (self.links.peers(|link| link.is_neighbor() && link.is_reconciled()), keepers.collect())
     }
 }

@@ -1,4 +1,4 @@
-//! The opener's side of a watch: which peers are watched, and what their frames change.
+//! The opener's side of a watch: its request, and what the peer's frames change.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,10 @@ use crate::{
     },
     delivery::{
         replica::{
-            index::{Index, Phase, age, sessions_of},
-            io::{Action, Output, Summary, TaskId},
+            index::{Phase, age, sessions_of},
+            io::{Output, Summary, TaskId},
             ledger,
-            links::{Link, LinkState, Subject, Upload},
-            session::Slot,
+            links::{Link, Links, Reason, Upload},
             watchers,
         },
         timers::{self, ms},
@@ -38,7 +37,7 @@ impl Replica {
         });
         let only_authors = only_authors.filter(|authors| authors.len() <= MAX_AUTHORS);
         // A leaf that takes no messages has only its own to offer.
-        let is_of_leaf = self.links.get(&task.peer).is_some_and(|link| link.kind == NeighborKind::Leaf);
+        let is_of_leaf = self.links.get(&task.peer).is_some_and(|link| link.kind() == NeighborKind::Leaf);
         let compared = if is_of_leaf {
             self.index.sessions.range(sessions_of(task.peer, 0))
         } else {
@@ -60,11 +59,14 @@ impl Replica {
         };
         let round = self.links.clock();
         if let Some(link) = self.watched(task) {
-            link.own_from = Some(own_from);
-            link.ack_mode = Some(watch.ack_mode);
-            link.round = Some(round);
-            // The search needs the directory of each member that it reaches.
-            watch.is_neighbor |= link.is_found;
+            // The search and the catch-ups need the directory of each member that they ask.
+            watch.is_neighbor |=
+                link.stored_reasons().contains(Reason::Search) || link.source_for(Links::START).is_some();
+            if let Some(open) = link.watch_mut() {
+                open.own_from = Some(own_from);
+                open.ack_mode = Some(watch.ack_mode);
+                open.round = Some(round);
+            }
         }
         (watch, summary)
     }
@@ -110,27 +112,11 @@ impl Replica {
         }
         let stamp = self.links.tick();
         let Some(link) = self.watched(task) else { return };
-        link.state = LinkState::Reconciling;
-        link.failing = None;
-        link.failed_at = 0;
-        link.carries_only_values = false;
-        if link.is_found {
-            link.source_since.get_or_insert(stamp);
-        }
-        link.keeper = hello.keeper;
-        link.is_legacy = is_legacy;
-        link.ack_mode = link.ack_mode.filter(|_| hello.takes_ack_mode);
-        link.forgotten_at = forgotten.map(|(_, at)| at);
-        link.upload = if hello.sends_caught_up && link.is_keeper() { Upload::Awaited } else { Upload::Untracked };
-        link.allow_another_try();
-        if is_legacy {
-            // Such a peer is asked about each message.
-            link.own_from = None;
-        }
-        let misses_a_call = link.own_from > Some(own_from);
+        link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
+        let misses_a_call = link.omits_acks_of(own_from);
         self.retain_messages_for(task.peer);
         self.is_mixed |= hello.keeper.is_none();
-        self.directory.expire(self.unix_ms());
+        self.note_accepted_clock();
         if misses_a_call {
             self.renew_watch(task.peer);
         }
@@ -141,30 +127,23 @@ impl Replica {
         let now = self.now;
         let stamp = self.links.tick();
         let Some(link) = self.watched(task) else { return };
-        let Some(round) = link.round.take() else { return };
-        let is_first = !link.is_reconciled();
-        // A responder begins a later round only when its search has ended.
-        link.has_searched = !is_first || search != Some(SearchStatus::Running);
-        link.search = search.map(|status| (now, status));
-        if link.met_at == 0 {
-            link.met_at = stamp;
-        }
-        if is_first {
-            link.state = LinkState::Reconciled;
-            link.reconciled_at = now;
-            link.is_due = false;
-            link.needed_at = Some(now);
+        let was_reconciled = link.is_reconciled();
+        link.end_round(now, stamp, search);
+        if link.is_reconciled() && !was_reconciled {
             self.search.note_tried(task.peer);
             self.startup.peer_reconciled(now, &mut self.index, &self.links);
         }
-        self.links.note_answer(task.peer, Subject::Messages, round);
+        self.links.note_keeper_facts(task.peer);
     }
 
     /// A keeper has said that it has taken all of this node's messages that the log holds.
     fn note_upload(&mut self, task: TaskId) {
-        let Some(link) = self.watched(task).filter(|link| link.upload == Upload::Awaited) else { return };
-        link.upload = Upload::Complete;
-        self.links.note_keeper_facts(task.peer);
+        if let Some(watch) = self.watched(task).and_then(Link::watch_mut)
+            && watch.upload == Upload::Awaited
+        {
+            watch.upload = Upload::Complete;
+            self.links.note_keeper_facts(task.peer);
+        }
     }
 
     fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have) {
@@ -172,7 +151,7 @@ impl Replica {
         let id = have.id;
         self.index.backlog.acknowledge(now, &task.peer, id, have.settled);
         if id.author == self.index.own.author || self.index.store.has_published(&id) {
-            let link = self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number));
+            let link = self.links.get_mut(&task.peer).filter(|link| link.watch_number() == Some(task.number));
             self.ledger.note(now, &mut self.index, (task.peer, is_keeper), link, have);
             self.has_conflict |= id == self.index.own && self.ledger.has_conflict(id, task.peer);
         }
@@ -184,8 +163,8 @@ impl Replica {
         }
         let mut is_from_before_meeting = false;
         if let Some(link) = self.watched(task) {
-            link.claims.insert(id);
-            let offer = link.offers.entry(id).or_default();
+            link.fetch.claims.insert(id);
+            let offer = link.fetch.offers.entry(id).or_default();
             let newly_held = have.held.without(&offer.held);
             offer.failed = offer.failed.without(&newly_held);
             offer.held = have.held.clone();
@@ -205,139 +184,17 @@ impl Replica {
     /// Whether the scheduler keeps up with a peer's Haves.
     pub(crate) fn takes_haves(&self, peer: &PeerId) -> bool {
         let Some(link) = self.links.get(peer) else { return true };
-        !link.is_overloaded() && (self.index.phase == Phase::Joining || !link.is_backlogged())
+        !link.fetch.is_overloaded() && (self.index.phase == Phase::Joining || !link.fetch.is_backlogged())
     }
 
     pub(crate) fn watch_ended(&mut self, task: TaskId) {
-        let Some(link) = self.watched(task) else { return };
-        if link.is_reconciled() {
-            link.carries_only_values = true;
-            link.forget_answer_on_messages();
-        } else {
-            self.links.begin_generation(&task.peer);
-        }
-        self.begin_backoff(task.peer);
-    }
-
-    /// The watch of a peer's messages has ended, or is given up.
-    pub(super) fn begin_backoff(&mut self, peer: PeerId) {
-        let now = self.now;
-        self.links.note_interruption(&peer);
-        let link = self.links.open(peer);
-        // What the peer still offered has to be fetched when it is back.
-        link.is_due |= !link.backlog.is_empty();
-        let before = link.state;
-        self.drop_offers(peer);
-        let link = self.links.open(peer);
-        // Every watch ends after some time, so a peer has failed only when the next watch has ended too.
-        if before != LinkState::Reconciled {
-            link.failed_at = link.generation;
-        }
-        let is_retried = before == LinkState::Reconciled && link.is_keeper();
-        link.end_watch(if is_retried { LinkState::Dialing } else { LinkState::Unreachable });
-        link.failing = Some((link.failing.map_or(now, |(first, _)| first), now));
-        if before == LinkState::Dialing {
-            self.suspect(peer);
-        }
-        self.search.note_tried(peer);
-        self.run_by(now);
-    }
-
-    /// Forgets what a peer has offered. The sessions that have counted on the peer note the loss.
-    pub(super) fn drop_offers(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        let is_broken = |id: &SessionId| link.has_promised(id, &self.index.lacking(id, Slot::is_complete));
-        let broken: Vec<SessionId> = link.offers.keys().copied().filter(is_broken).collect();
-        link.clear_offers();
-        for id in broken {
-            self.index.break_offer(self.now, id);
+        if self.watched(task).is_some() {
+            self.begin_backoff(task.peer);
         }
     }
 
     /// The link whose present watch is this task.
     pub(super) fn watched(&mut self, task: TaskId) -> Option<&mut Link> {
-        self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number))
+        self.links.get_mut(&task.peer).filter(|link| link.watch_number() == Some(task.number))
     }
-
-    /// Opens the watches that are needed, and closes the others.
-    pub(super) fn maintain_links(&mut self) {
-        let now = self.now;
-        let is_steady = |link: &Link| link.is_neighbor && link.watch.is_some() && link.want.is_none();
-        for peer in self.links.active_peers(|link| !is_steady(link) && (link.is_neighbor || !self.is_paused)) {
-            let is_listed = self.directory.get(&peer).is_some();
-            let is_demanded = self.demand.writers.contains(&peer) || self.demand.follows_keepers && is_listed;
-            let link = self.links.open(peer);
-            if link.want.is_some() {
-                link.needed_at = Some(now);
-            }
-            let is_in_use = link.is_needed(now)
-                || link.is_connecting()
-                || link.is_reconciled() && !link.backlog.is_empty()
-                || !link.is_neighbor && offers_incomplete(link, &self.index);
-            if !(link.is_neighbor || is_in_use || is_demanded || link.is_due && is_listed) {
-                self.close_link(peer);
-                continue;
-            }
-            let is_neighbor = link.is_neighbor;
-            if link.watch.is_none() {
-                let watch_at = link.watch_at(now);
-                if now < watch_at {
-                    self.run_by(watch_at);
-                    continue;
-                }
-                let task = self.new_task(peer);
-                let round = self.links.clock();
-                let link = self.links.open(peer);
-                link.watch = Some(task.number);
-                link.round = Some(round);
-                self.actions.push_back(Action::Watch { task, is_neighbor });
-            }
-            if !is_neighbor {
-                self.run_by(now + ms(timers::LINK_LINGER));
-            }
-        }
-    }
-
-    pub(super) fn close_link(&mut self, peer: PeerId) {
-        self.drop_offers(peer);
-        self.restart(peer);
-        self.links.remove(&peer);
-    }
-
-    /// Ends a link's tasks and its backoff. The next run begins another watch.
-    pub(super) fn restart(&mut self, peer: PeerId) {
-        self.cancel_want(&peer);
-        self.links.begin_generation(&peer);
-        self.renew_watch(peer);
-    }
-
-    /// Begins the watch of a peer's messages anew. The peer's earlier answers still count.
-    pub(super) fn renew_watch(&mut self, peer: PeerId) {
-        self.links.note_interruption(&peer);
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        link.failing = None;
-        self.actions.extend(link.end_watch(LinkState::Dialing).map(Action::Cancel));
-        self.run_by(self.now);
-    }
-
-    /// Begins these watches anew, which shows what their peers have now.
-    pub(super) fn renew_watches(&mut self, condition: impl Fn(&Link) -> bool) {
-        for peer in self.links.peers(condition) {
-            self.renew_watch(peer);
-        }
-        self.run_by(self.now);
-    }
-
-    pub(crate) fn reconcile_again(&mut self) {
-        self.renew_watches(|link| link.state != LinkState::Unreachable);
-    }
-}
-
-/// Whether a peer offers a message whose payload is being fetched. If that fetch fails, the link has to remember it. Otherwise, the same offer
-/// would come with the next link, and keep the gap open for good.
-fn offers_incomplete(link: &Link, index: &Index) -> bool {
-    link.claims.iter().any(|id| {
-        let incomplete = index.sessions.get(id).map(|session| session.arrived(|slot| !slot.is_complete()));
-        incomplete.zip(link.offers.get(id)).is_some_and(|(numbers, offer)| !numbers.within(&offer.held).is_empty())
-    })
 }

@@ -15,13 +15,13 @@ impl Machine {
     pub(crate) fn begin_call(&mut self, goal: Goal) -> u64 {
         let writes = match goal {
             Goal::Confirm(write, _) => vec![write],
-            Goal::Sync => self.writes_without(|receipt| receipt.stored).collect(),
+            Goal::Sync => self.writes_without(|receipt| receipt.settled).collect(),
             Goal::HandOver => self.writes_without(|receipt| receipt.delivered).collect(),
         };
         for link in self.links.values_mut().filter(|link| link.status().is_some()) {
             link.watch.ask(&writes);
         }
-        let call = Call { goal, writes, answer: None };
+        let call = Call { goal, writes, is_overdue: false, answer: None };
         let number = self.next_number();
         self.calls.insert(number, call);
         self.is_changed = true;
@@ -54,6 +54,14 @@ impl Machine {
         self.calls.get(&call)?.answer
     }
 
+    /// The neighbors are slow to answer a call, so it turns to the other keepers.
+    pub(crate) fn note_overdue(&mut self, call: u64) {
+        if let Some(call) = self.calls.get_mut(&call) {
+            call.is_overdue = true;
+            self.is_changed = true;
+        }
+    }
+
     pub(crate) fn end_call(&mut self, call: u64) {
         self.calls.remove(&call);
         self.is_changed = true;
@@ -62,6 +70,11 @@ impl Machine {
     /// Whether some member has acknowledged every write.
     pub(crate) fn has_receipts_for_all(&self) -> bool {
         self.writes_without(|receipt| receipt.delivered).next().is_none()
+    }
+
+    /// Whether a keeper has acknowledged every write. `None` if there is none.
+    pub(crate) fn are_writes_stored(&self) -> Option<bool> {
+        (!self.receipts.is_empty()).then(|| self.writes_without(|receipt| receipt.stored).next().is_none())
     }
 
     /// Whether a connected keeper has no room for further values.
@@ -74,32 +87,45 @@ impl Machine {
         open.map(|(key, receipt)| (*key, receipt.written))
     }
 
-    /// Whether a call needs more keepers than the neighbors may be.
+    /// Whether a call needs more keepers than the neighbors may be, or the neighbors are slow.
     pub(super) fn awaits_keepers(&self) -> bool {
         let may_be_keeper = |link: &&Link| link.is_neighbor && (link.is_pending() || link.would_take(Role::Keeper));
-        let needed = self.calls.values().filter(|call| call.answer.is_none()).map(Call::keepers_needed).max();
-        needed.is_some_and(|needed| self.links.values().filter(may_be_keeper).count() < needed)
+        let needed = self.calls_for_keepers().map(Call::keepers_needed).max();
+        self.calls_for_keepers().any(|call| call.is_overdue)
+            || needed.is_some_and(|needed| self.links.values().filter(may_be_keeper).count() < needed)
+    }
+
+    pub(super) fn awaits_named_keepers(&self) -> bool {
+        !self.view.named_keepers.is_empty() && self.calls_for_keepers().any(|call| call.goal == Goal::Sync)
+    }
+
+    fn calls_for_keepers(&self) -> impl Iterator<Item = &Call> {
+        self.calls.values().filter(|call| call.answer.is_none() && call.keepers_needed() > 0)
     }
 
     pub(super) fn answer_calls(&mut self) {
-        let evidence =
-            Evidence { links: &self.links, receipts: &self.receipts, may_find_keeper: self.view.may_find_keeper };
+        let evidence = Evidence { links: &self.links, receipts: &self.receipts, view: &self.view };
         for call in self.calls.values_mut().filter(|call| call.answer.is_none()) {
             call.answer = call.decide(&evidence);
         }
     }
 
     pub(super) fn note_acks(&mut self, from: Handle, acks: Vec<Write>) {
+        let satisfies_sync = self.view.named_keepers.is_empty() || self.view.named_keepers.contains(&from.peer);
         for write @ (key, rank) in acks {
             let Some(link) = self.link(from) else { return };
             let is_new = link.watch.note_ack(write);
             let is_stored = link.has_stored(&write);
             let Some(receipt) = self.receipts.get_mut(&key).filter(|_| is_new) else { continue };
             receipt.delivered = receipt.delivered.max(Some(rank));
-            if !is_stored || receipt.stored >= Some(rank) {
+            if !is_stored {
                 continue;
             }
-            receipt.stored = Some(rank);
+            receipt.stored = receipt.stored.max(Some(rank));
+            if !satisfies_sync || receipt.settled >= Some(rank) {
+                continue;
+            }
+            receipt.settled = Some(rank);
             // The log records that no later `sync` has to ask again.
             if let Some(record) = self.table.get(&key).filter(|_| rank >= receipt.written).cloned() {
                 self.store(&record);

@@ -64,6 +64,7 @@ impl Machine {
         let writers = self.feeds.active().filter(|(_, feed)| feed.watch.wants_watch && self.follows);
         let demand = Demand {
             awaits_keepers: self.awaits_keepers(),
+            awaits_named_keepers: self.awaits_named_keepers(),
             follows_keepers: self.follows_keepers(),
             writers: writers.take(MAX_WATCHED_BACK).map(|(peer, _)| *peer).collect(),
         };
@@ -76,7 +77,7 @@ impl Machine {
     /// Opens a watch on each link of the link table.
     fn open_links(&mut self) {
         self.follows = self.follows || self.must_forward();
-        let has_writes_for_keepers = self.awaits_keepers() || self.follows_keepers();
+        let has_writes_for_keepers = self.awaits_keepers() || self.awaits_named_keepers() || self.follows_keepers();
         let wanted = WatchValues { follows: self.follows, wants_watch: has_writes_for_keepers };
         if self.opened_for.replace(wanted) == Some(wanted) {
             return;
@@ -244,7 +245,6 @@ impl Machine {
             self.declined_in = self.declined_in.max(round);
         }
         self.reconciled = self.reconciled.max(round);
-        self.has_reconciled |= self.follows;
         self.report_round(handle, round);
         self.is_changed = true;
     }

@@ -173,3 +173,14 @@ fn the_acknowledgment_of_an_earlier_write_neither_confirms_nor_cancels_a_later_o
     solo.update(link, Update::Acks(vec![later, earlier]));
     assert_eq!((solo.answer(call), solo.0.has_receipts_for_all()), (DONE, true));
 }
+
+#[test]
+fn a_call_turns_to_the_other_keepers_when_a_neighboring_one_is_slow() {
+    let mut solo = Solo::new(MEMBER);
+    solo.meet(1, KEEPER);
+    let write = solo.write(record("a", 1, 0));
+    let call = solo.call(Goal::Confirm(write, 1));
+    solo.reports();
+    solo.with(|it| it.note_overdue(call));
+    assert_eq!(solo.reports(), [Report::Demand(Demand { awaits_keepers: true, ..Demand::default() })]);
+}

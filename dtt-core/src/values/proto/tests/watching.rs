@@ -224,7 +224,7 @@ fn an_input_that_changes_nothing_wakes_no_task() {
     let inputs: [Input; 4] = [
         Machine::follow,
         |it| it.set_role(KEEPER),
-        |it| it.set_links(&LinkView { links: Vec::new(), may_find_keeper: true }),
+        |it| it.set_links(&LinkView { may_find_keeper: true, ..LinkView::default() }),
         |it| it.receive(Handle { peer: [1; 32], number: 0 }, records(1, 0), Arrival::Pushed, 0),
     ];
     for (number, input) in inputs.into_iter().enumerate() {

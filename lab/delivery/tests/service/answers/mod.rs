@@ -4,14 +4,17 @@ mod confirm;
 mod history;
 mod latency;
 mod limits;
+mod named;
 mod newcomers;
 mod outbox;
+mod outcomes;
+mod replayed;
 mod reports;
 mod sync;
 
 use std::collections::BTreeSet;
 
-use dtt_core::{Event, Events, JoinOptions, Ticket};
+use dtt_core::{Event, Events, JoinOptions, SyncOutcome, Ticket};
 use tokio::time::{sleep, timeout};
 
 use crate::{script::*, world::*};
@@ -22,6 +25,15 @@ const LARGE: usize = 6000;
 
 async fn restart(machine: &Machine, ticket: &Ticket, options: JoinOptions) -> Member {
     machine.start().await.join_with(ticket, options).await
+}
+
+/// Begins a `sync` of a minute at once. Returns its outcome, and whether a keeper has answered.
+fn report(member: &Member) -> impl Future<Output = (SyncOutcome, bool)> + use<> {
+    let node = member.peer.node.clone();
+    member.peer.run(async move {
+        let report = node.sync_report(seconds(60.0)).await.unwrap();
+        (report.outcome, report.keeper_answered)
+    })
 }
 
 /// What a subscriber has got up to `HistoryEnd`.

@@ -4,7 +4,7 @@ use super::*;
 use crate::values::{set, values};
 
 /// A keeper that is 200 ms away, with three messages and a value.
-async fn distant_keeper(world: &mut World) -> (Machine, Member) {
+pub(super) async fn distant_keeper(world: &mut World) -> (Machine, Member) {
     let machine = Machine::new(world);
     machine.set_distance(seconds(0.2));
     let keeper = machine.found().await;
@@ -15,7 +15,7 @@ async fn distant_keeper(world: &mut World) -> (Machine, Member) {
 }
 
 /// Two members join in the same instant, and are neighbors before any other member has answered.
-async fn start_together(world: &mut World, ticket: &Ticket, options: &str) -> [Member; 2] {
+pub(super) async fn start_together(world: &mut World, ticket: &Ticket, options: &str) -> [Member; 2] {
     let peers = [world.peer().await, world.peer().await];
     let one = peers[0].join_with(ticket, with_options(options)).await;
     let other = peers[1].join_with(ticket, with_options(options)).await;

@@ -9,7 +9,8 @@ const SMALL_OUTBOX: &str = "log.path=/log,log.size=64KiB";
 
 /// The loss fails one call, and does so before the time limit. The next call has nothing to answer for.
 async fn assert_fails_once(author: &Member) {
-    assert_within(millis(async { assert!(!sync(author).await, "messages are lost") }).await, 0..19_000);
+    let call = async { assert_eq!(report(author).await.0, SyncOutcome::MessagesLost) };
+    assert_within(millis(call).await, 0..19_000);
     assert!(sync(author).await, "a loss is shown once");
 }
 

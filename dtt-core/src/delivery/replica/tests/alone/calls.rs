@@ -124,7 +124,7 @@ fn sync_waits_for_the_upload_to_one_keeper() {
     let mut node = Node::keeper();
     node.meet(2, KEEPER).sync().reconcile(1, UPLOADING).reconcile(2, KEEPER).send(2, Update::CaughtUp);
     assert_eq!(node.trace_of(&["call"]), "", "that keeper was not asked");
-    let mut node = Node::keeper();
+    let mut node = Node::joined(defaults(), Some(new_log()), PLAIN);
     node.sync().reconcile(1, Hello { sends_caught_up: true, ..PLAIN });
     assert_eq!(node.trace_of(&["call"]), "0 call 2 true");
 }

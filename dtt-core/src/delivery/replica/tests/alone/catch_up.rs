@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{fixtures::*, node::*};
 use crate::{
-    delivery::replica::{CallId, Demand, OnPartial, OpenLink, Replica, Stamp, WantEnd},
+    delivery::replica::{CallId, Demand, Departure, OpenLink, Purpose, Replica, Stamp, WantEnd},
     store::LogIndex,
     wire::v2::replication::{Hello, SearchStatus, Update},
 };
@@ -28,8 +28,8 @@ impl Node {
     }
 
     /// The call has the number 3.
-    fn catch_up_values(&mut self, on_partial: OnPartial) -> Stamp {
-        self.input(|replica| replica.catch_up_values(CallId(3), on_partial))
+    fn catch_up_values(&mut self, purpose: Purpose) -> Stamp {
+        self.input(|replica| replica.catch_up_values(CallId(3), purpose))
     }
 
     fn link(&mut self, name: u8) -> Option<OpenLink> {
@@ -108,13 +108,51 @@ fn a_failure_from_before_the_call_excuses_no_neighbor_and_neither_does_the_end_o
 }
 
 #[test]
-fn a_keeper_that_the_failure_detector_declares_dead_is_not_waited_for_again() {
+fn the_loss_of_the_only_keeper_fails_the_calls_that_had_begun_and_holds_up_no_later_one() {
     let mut node = member();
-    node.list([5]).meet_current(5, KEEPER, ESTABLISHED).sync().done(1).until(300).set_neighbor(5, false);
-    assert_eq!(node.until(400).trace_of(&["call"]), "");
-    node.input(|replica| replica.note_dead(peer(5)));
-    node.input(Replica::run);
+    let stamp = node.list([5]).meet_current(5, KEEPER, ESTABLISHED).catch_up_values(Purpose::Read);
+    node.sync().done(1).values_done(1, stamp).until(400).lose(5, Departure::Dead);
+    assert_eq!(node.trace_of(&["call"]), "400 call 2 false");
+    assert_eq!(node.until(500).sync_as(4).done(1).trace_of(&["call"]), "500 call 4 true");
+    node.until(900).hello(5, KEEPER).done(5).values_done(5, stamp);
+    assert_eq!(node.trace_of(&["call"]), "900 call 3 true");
+}
+
+#[test]
+fn another_keeper_stands_in_for_one_that_is_lost() {
+    let mut node = member_with(defaults(), false, KEEPER);
+    node.meet_current(5, KEEPER, ESTABLISHED).sync().done(1).until(400).lose(5, Departure::Dead);
     assert_eq!(node.trace_of(&["call"]), "400 call 2 true");
+}
+
+#[test]
+fn an_evicted_neighbor_answers_on_its_old_watch_and_is_no_source_of_a_later_call() {
+    let mut node = member();
+    node.meet_current(2, PLAIN, ESTABLISHED).until(9000).restart_time();
+    node.sync().done(1).lose(2, Departure::Evicted).until(100).sync_as(4).done(1).until(300).done(2);
+    assert_eq!(node.trace_of(&["call", "watch"]), "100 call 4 true, 300 call 2 true, 300 end watch 2");
+}
+
+#[test]
+fn a_neighbor_that_may_be_alive_is_a_source_until_a_dial_fails() {
+    for (departure, at) in [(Departure::Disconnected, 300), (Departure::Left, 0), (Departure::Dead, 0)] {
+        let mut node = member();
+        node.meet_current(2, PLAIN, ESTABLISHED).sync().done(1).lose(2, departure).until(300).end_watch(2);
+        assert_eq!(node.trace_of(&["call"]), format!("{at} call 2 true"), "{departure:?}");
+    }
+}
+
+#[test]
+fn the_first_catch_up_on_values_dials_the_keepers_only_if_the_program_reads_values() {
+    let mut node = member();
+    assert!(!node.list([5]).replica.link_view().has_caught_up);
+    assert!(node.values_done(1, 1).replica.link_view().has_caught_up);
+    assert_eq!(node.trace(), "");
+
+    let mut node = member();
+    node.list([5]).input(Replica::observe_values);
+    assert!(!node.values_done(1, 1).replica.link_view().has_caught_up);
+    assert!(node.hello(5, KEEPER).done(5).values_done(5, 1).replica.link_view().has_caught_up);
 }
 
 #[test]
@@ -152,7 +190,7 @@ fn one_of_the_required_keepers_has_to_answer_unless_this_node_is_one() {
     let mut node = requiring([5, 6]);
     node.sync().done(1).until(100).hello(6, PLAIN).done(6).end_watch(5).until(900).hello(5, KEEPER).done(5);
     assert_eq!(node.trace_of(&["call"]), "900 call 2 true");
-    let stamp = node.catch_up_values(OnPartial::Answer);
+    let stamp = node.catch_up_values(Purpose::Sync);
     assert_eq!(node.values_done(1, stamp).until(1000).values_done(5, stamp).trace_of(&["call"]), "1000 call 3 true");
     assert_eq!(requiring([0, 5]).sync().done(1).trace(), "0 round 1, 0 call 2 true");
 }
@@ -222,19 +260,19 @@ fn a_log_asks_for_the_sessions_since_its_start() {
 fn values_have_the_sources_of_messages_and_begin_no_round_of_messages() {
     let mut node = member();
     node.list([5]);
-    let stamp = node.catch_up_values(OnPartial::Wait);
+    let stamp = node.catch_up_values(Purpose::Read);
     node.values_done(1, stamp).until(100).values_done(5, stamp).hello(5, KEEPER).answer(5, SearchStatus::Running);
     assert_eq!(node.until(200).done(5).trace(), "0 watch 5, 100 round 5, 200 call 3 true");
-    let later = node.catch_up_values(OnPartial::Wait);
+    let later = node.catch_up_values(Purpose::Read);
     node.values_done(1, later).values_done(5, stamp).until(300).values_done(5, later);
     assert_eq!(node.trace(), "300 call 3 true");
 }
 
 #[test]
 fn a_keeper_that_breaks_off_its_first_round_of_values_makes_the_catch_up_partial() {
-    for (on_partial, expected) in [(OnPartial::Answer, "200 call 3 false"), (OnPartial::Wait, "900 call 3 true")] {
+    for (purpose, expected) in [(Purpose::Sync, "200 call 3 false"), (Purpose::Read, "900 call 3 true")] {
         let mut node = member();
-        let stamp = node.list([5]).catch_up_values(on_partial);
+        let stamp = node.list([5]).catch_up_values(purpose);
         let generation = node.values_done(1, stamp).hello(5, KEEPER).done(5).link(5).unwrap().generation;
         for _ in 0..2 {
             node.input(|replica| replica.values_watch_ended(peer(5), generation));
@@ -257,7 +295,7 @@ fn the_watch_of_values_outlasts_a_reconciled_watch_of_messages_but_not_a_failed_
 #[test]
 fn the_end_of_both_watches_is_one_failure_and_breaks_off_a_keepers_first_round_of_values() {
     let mut node = member();
-    let stamp = node.meet_current(5, KEEPER, ESTABLISHED).catch_up_values(OnPartial::Answer);
+    let stamp = node.meet_current(5, KEEPER, ESTABLISHED).catch_up_values(Purpose::Sync);
     let generation = node.values_done(1, stamp).link(5).unwrap().generation;
     node.end_watch(5).input(|replica| replica.values_watch_ended(peer(5), generation));
     assert_eq!(node.link(5), None);
@@ -267,7 +305,7 @@ fn the_end_of_both_watches_is_one_failure_and_breaks_off_a_keepers_first_round_o
 #[test]
 fn a_paused_node_catches_up_on_values_with_its_neighbors_alone() {
     let mut node = member();
-    let stamp = node.list([5]).catch_up_values(OnPartial::Wait);
+    let stamp = node.list([5]).catch_up_values(Purpose::Read);
     node.set_paused(true).values_done(1, stamp);
     assert_eq!((node.trace_of(&["call"]).as_str(), node.link(5)), ("0 call 3 true", None));
 }

@@ -21,12 +21,14 @@ pub(super) use crate::{
 };
 use crate::{
     TopicId,
+    delivery::replica::links::{Link, LinkState, Links},
     delivery::{
         harness::{Event, MemoryLog},
         replica::Output,
     },
     events::Message,
     store::Stored,
+    wire::v2::replication::Hello,
     wire::v2::{Envelope, Head, replication::Advertisement},
 };
 
@@ -171,4 +173,33 @@ pub(super) fn output_text(output: Output) -> String {
 pub(super) fn ranges_text(sessions: &BTreeMap<SessionId, Ranges>) -> String {
     let ranges = sessions.values().flat_map(Ranges::iter);
     ranges.map(|(first, end)| format!("{first}..{end}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Takes a link through its transitions up to a state. A keeper is known as one in each state.
+pub(super) fn link_in<'a>(
+    links: &'a mut Links,
+    name: u8,
+    state: LinkState,
+    hello: &Hello,
+    now: Millis,
+) -> &'a mut Link {
+    let link = links.open(peer(name));
+    link.dial(1, 1);
+    link.connect(1, hello, false, None);
+    match state {
+        LinkState::Dialing => _ = links.renew(&peer(name)),
+        LinkState::Reconciling => {}
+        LinkState::Reconciled => link.end_round(now, 1, None),
+        LinkState::Unreachable => links.back_off(now, &peer(name)),
+    }
+    links.open(peer(name))
+}
+
+/// The link to a reconciled peer of a release that sends no Haves.
+pub(super) fn legacy_link<'a>(links: &'a mut Links, name: u8, hello: &Hello) -> &'a mut Link {
+    let link = links.open(peer(name));
+    link.dial(1, 1);
+    link.connect(1, hello, true, None);
+    link.end_round(0, 1, None);
+    link
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{fixtures::*, node::*};
 use crate::{
-    delivery::replica::{CallId, Replica},
+    delivery::replica::{CallId, Departure, Replica},
     gossip::NeighborKind,
     wire::v2::replication::{Update, Watch},
 };
@@ -127,6 +127,23 @@ fn nothing_is_retained_for_a_leaf_until_it_reads() {
 fn a_fetch_goes_on_when_gossip_replaces_its_peer() {
     let mut node = Node::plain();
     node.set_neighbor(2, true).hello(2, PLAIN).have(2, offer(session(3), 1, 0)).synced(2).until(100).trace();
-    node.input(|replica| replica.note_eviction(peer(2)));
+    node.lose(2, Departure::Evicted);
     assert_eq!(node.until(200).respond(2, session(3), 0).trace(), "200 message 0");
+}
+
+#[test]
+fn sync_goes_on_waiting_beside_leaves() {
+    for kind in [NeighborKind::Leaf, NeighborKind::ReadingLeaf] {
+        let mut node = leaf();
+        node.set_neighbor(1, false).meet(3, PLAIN).input(|replica| replica.set_kind(peer(3), kind));
+        node.publish(0).sync().until(60_000).meet(2, KEEPER).have(2, ack(own(), 1));
+        assert_eq!(node.trace_of(&["call"]), "60000 call 2 true");
+    }
+}
+
+#[test]
+fn the_sync_of_a_leaf_is_false_if_its_keeper_fails_and_another_host_delivers() {
+    let mut node = leaf();
+    node.meet(2, PLAIN).publish(0).sync().have(2, ack(own(), 1)).until(12_000).lose(1, Departure::Dead);
+    assert_eq!(node.trace_of(&["call"]), "12000 call 2 false");
 }

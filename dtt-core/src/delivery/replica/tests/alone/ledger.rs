@@ -1,10 +1,14 @@
 //! The states of this node's messages. It has published two at time 1000.
 
-use super::fixtures::*;
+use super::{
+    fixtures::*,
+    node::{KEEPER, PLAIN},
+};
 use crate::{
     delivery::replica::{
+        confirmation::{Quorum, State},
         index::Index,
-        ledger::{self, Evidence, Ledger, State},
+        ledger::{self, Evidence, Ledger},
         links::{Link, LinkState, Links},
     },
     store::LogIndex,
@@ -44,11 +48,17 @@ impl Author {
     }
 
     fn meet(&mut self, name: u8, is_keeper: bool) -> &mut Link {
-        let link = self.links.open(peer(name));
-        link.state = LinkState::Reconciled;
-        link.is_neighbor = true;
-        link.keeper = is_keeper.then_some([0; 3]);
+        self.meet_in(name, is_keeper, LinkState::Reconciled, 0)
+    }
+
+    fn meet_in(&mut self, name: u8, is_keeper: bool, state: LinkState, now: Millis) -> &mut Link {
+        let link = link_in(&mut self.links, name, state, if is_keeper { &KEEPER } else { &PLAIN }, now);
+        link.become_neighbor(1);
         link
+    }
+
+    fn confirms(&self, now: Millis, number: u64, stores: usize) -> bool {
+        self.at(now).state(&self.id, &span(number, number + 1), Quorum::of(stores)).is_confirmed()
     }
 
     fn hear(&mut self, now: Millis, name: u8, have: &Have) {
@@ -68,14 +78,14 @@ impl Author {
     }
 
     fn state(&self, now: Millis) -> State {
-        self.at(now).state(&self.id, &span(0, 2))
+        self.at(now).state(&self.id, &span(0, 2), Quorum::Named)
     }
 }
 
 #[test]
 fn a_message_has_the_first_state_that_applies() {
     let mut author = Author::plain();
-    assert_eq!(author.state(1000), State::Stranded);
+    assert_eq!(author.state(1000), State::Pending, "it is isolated");
     author.meet(1, false);
     author.hear(1000, 1, &ack(author.id, 1));
     assert_eq!(author.state(1000), State::Pending);
@@ -110,7 +120,8 @@ fn a_paused_author_waits_for_a_dial_only_while_it_has_a_neighbor() {
     let mut author = Author::plain();
     author.is_paused = true;
     author.links.open(peer(2));
-    assert_eq!(author.state(9000), State::Stranded);
+    ledger::record(&mut author.index, author.id, false, &span(0, 2));
+    assert_eq!(author.state(9000), State::Delivered);
     author.meet(1, false);
     assert_eq!(author.state(9000), State::Pending);
 }
@@ -120,7 +131,7 @@ fn a_member_gets_the_gap_wait_after_the_publication_the_reconciliation_or_its_la
     for (reconciled_at, progress_at, end) in [(0, 0, 6000), (3000, 0, 8000), (0, 4000, 9000)] {
         for is_keeper in [false, true] {
             let mut author = Author::new(session(0), false, false);
-            author.meet(1, is_keeper).reconciled_at = reconciled_at;
+            author.meet_in(1, is_keeper, LinkState::Reconciled, reconciled_at);
             author.hear(progress_at, 1, &ack(author.id, 1));
             assert_eq!([end - 1, end].map(|now| author.state(now)), [State::Pending, State::Stranded]);
         }
@@ -132,7 +143,10 @@ fn the_wait_follows_the_last_message_that_a_call_asks_about() {
     let mut author = Author::plain();
     author.meet(1, false);
     author.index.publish(4000, author.id, 2, stored(author.id, 2));
-    assert_eq!([2, 3].map(|end| author.at(6000).state(&author.id, &span(0, end))), [State::Stranded, State::Pending]);
+    assert_eq!(
+        [2, 3].map(|end| author.at(6000).state(&author.id, &span(0, end), Quorum::Any)),
+        [State::Stranded, State::Pending]
+    );
 }
 
 #[test]
@@ -176,7 +190,7 @@ fn a_silent_keeper_is_not_waited_for_if_it_may_refuse_unsigned_messages_or_sends
     assert_eq!(author.state(9000), State::Pending);
 
     let mut author = Author::plain();
-    author.meet(1, true).is_legacy = true;
+    legacy_link(&mut author.links, 1, &KEEPER);
     assert_eq!(author.state(9000), State::Stranded);
 }
 
@@ -187,9 +201,8 @@ fn only_keepers_count_as_stores() {
         author.meet(name, is_keeper);
         author.hear(1000, name, &ack(author.id, end));
     }
-    let evidence = author.at(1000);
-    assert_eq!([0, 1].map(|number| evidence.stored_by(&author.id, number).count()), [2, 1]);
-    assert_eq!([0, 1, 2].map(|stores| evidence.confirms(&author.id, 1, stores)), [true, true, false]);
+    assert_eq!([2, 3].map(|stores| author.confirms(1000, 0, stores)), [true, false]);
+    assert_eq!([0, 1, 2].map(|stores| author.confirms(1000, 1, stores)), [true, true, false]);
 }
 
 #[test]
@@ -204,11 +217,12 @@ fn an_earlier_store_counts_once_and_only_while_no_keeper_may_answer() {
     ] {
         let mut author = Author::plain();
         ledger::record(&mut author.index, author.id, true, &span(0, 1));
-        let link = author.meet(1, is_keeper);
-        link.state = state;
-        link.is_neighbor = is_neighbor;
+        let link = author.meet_in(1, is_keeper, state, 0);
+        if !is_neighbor {
+            link.end_neighborhood(1);
+        }
         author.is_paused = is_paused;
-        let confirms = |(number, stores)| author.at(9000).confirms(&author.id, number, stores);
+        let confirms = |(number, stores)| author.confirms(9000, number, stores);
         assert_eq!([(0, 1), (0, 2), (1, 1)].map(confirms), [counts, false, false], "{state:?}");
     }
 }
@@ -222,10 +236,7 @@ fn a_peer_with_other_messages_under_the_same_numbers_confirms_nothing() {
         author.hear(1000, 1, &Have { last: Some(last), ..ack(author.id, 2) });
         author.hear(1000, 1, &ack(author.id, 2));
         let evidence = author.at(1000);
-        assert_eq!(
-            (evidence.stored_by(&author.id, 0).count(), evidence.willing_neighbors(&author.id, &span(1, 2))),
-            (0, 0)
-        );
+        assert_eq!((author.confirms(1000, 0, 1), evidence.willing_neighbors(&author.id, &span(1, 2))), (false, 0));
         assert_eq!(author.state(1000), State::Stranded);
     }
 }
@@ -235,8 +246,8 @@ fn a_willing_neighbor_is_a_reconciled_keeper_that_has_declined_nothing() {
     let mut author = Author::plain();
     author.meet(1, true);
     author.meet(2, false);
-    author.meet(3, true).is_neighbor = false;
-    author.meet(4, true).state = LinkState::Reconciling;
+    author.meet(3, true).end_neighborhood(1);
+    author.meet_in(4, true, LinkState::Reconciling, 0);
     author.meet(5, true);
     author.hear(1000, 5, &Have { declined: span(1, 2), ..claim(author.id, 2, 0) });
     assert_eq!([1, 2].map(|end| author.at(1000).willing_neighbors(&author.id, &span(0, end))), [2, 1]);
@@ -264,4 +275,20 @@ fn sync_answers_once_for_each_message_and_for_the_last_one_of_an_earlier_release
     let index = Index::new(0, session(0), &defaults(), Some(log));
     assert_eq!(ledger::last_logged(&index), Some((earlier, 3)));
     assert_eq!(ledger::unanswered(&index), [(earlier, span(2, 3))]);
+}
+
+#[test]
+fn sync_waits_for_one_named_keeper_unless_that_declines() {
+    let id = session(0);
+    for answer in [ack(id, 2), Have { declined: span(0, 2), ..claim(id, 2, 0) }] {
+        let mut author = Author::plain();
+        author.links.required = vec![peer(2), peer(3)];
+        author.meet(1, true);
+        author.hear(1000, 1, &ack(id, 2));
+        assert_eq!((author.state(9000), author.confirms(9000, 1, 0)), (State::Pending, true));
+        author.meet(2, true);
+        assert_eq!(author.state(9000), State::Pending);
+        author.hear(9000, 2, &answer);
+        assert_eq!(author.state(9000), State::Stored);
+    }
 }

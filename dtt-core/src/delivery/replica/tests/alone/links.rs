@@ -233,3 +233,17 @@ fn it_advertises_itself_again_when_such_a_message_is_stored_later() {
         assert_eq!(advertised(node.until(now + 2000), task), expected);
     }
 }
+
+#[test]
+fn the_directory_follows_a_step_of_the_clock() {
+    for step in [-200_000_000, 2_000_000, 200_000_000] {
+        let (mut node, task) = watched_keeper(KEEPER);
+        node.clock_step = step;
+        assert!(node.list([5]).replica.keepers().contains(&peer(5)), "{step}");
+        node.frames(task);
+        let (newcomer, ..) = node.serve(2, &watch());
+        let [Update::Keepers(listed, _)] = &node.frames(newcomer)[..] else { panic!("no directory") };
+        let own = listed.iter().find(|it| it.keeper == peer(0)).unwrap();
+        assert!(own.version.abs_diff(node.unix_ms()) < 86_400_000, "{step}");
+    }
+}

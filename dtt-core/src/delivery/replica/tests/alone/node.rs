@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::fixtures::*;
 use crate::{
-    TopicConfig,
+    SyncOutcome, TopicConfig,
     base::now::Now,
     delivery::{
         harness::MemoryLog,
-        replica::{Action, Arrival, CallId, Outbox, Replica, SearchEvent, TaskId, Verified, WantEnd},
+        replica::{Action, Arrival, CallId, Departure, Outbox, Replica, SearchEvent, TaskId, Verified, WantEnd},
     },
     gossip::Flow,
     wire::v2::replication::{Hello, SearchStatus, Update, Watch, WatchRequest},
@@ -154,7 +154,7 @@ impl Node {
                 if let Some(outbox) = self.outboxes.remove(&call.0) {
                     self.replica.note_answered(&outbox);
                 }
-                Some(format!("call {} {answer}", call.0))
+                Some(format!("call {} {}", call.0, answer == SyncOutcome::Complete))
             }
             Action::Address(keeper, address) => {
                 self.addresses.push((name_of(&keeper), address));
@@ -211,7 +211,15 @@ impl Node {
     // Watches
 
     pub(super) fn set_neighbor(&mut self, name: u8, is_neighbor: bool) -> &mut Self {
-        self.input(|replica| replica.set_neighbor(peer(name), is_neighbor));
+        if !is_neighbor {
+            return self.lose(name, Departure::Left);
+        }
+        self.input(|replica| replica.add_neighbor(peer(name)));
+        self
+    }
+
+    pub(super) fn lose(&mut self, name: u8, departure: Departure) -> &mut Self {
+        self.input(|replica| replica.remove_neighbor(peer(name), departure));
         self
     }
 

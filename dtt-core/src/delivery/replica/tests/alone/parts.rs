@@ -1,15 +1,22 @@
 //! The small types: orders, positions, sessions, links and the directory.
 
-use super::fixtures::*;
+use super::{
+    fixtures::*,
+    node::{KEEPER, PLAIN},
+};
 use crate::delivery::replica::{
     directory::Directory,
-    links::{Ack, Link, LinkState, Links, Offer},
+    links::{Ack, Fetch, Link, LinkState, Links, Offer},
     order::{ByAuthor, ByStart},
     positions::Positions,
     session::{History, Session, Slot, Window},
 };
 
 const DAY: u64 = 86_400_000;
+
+fn no_links() -> Links {
+    Links::new(peer(0), false, Vec::new())
+}
 
 #[test]
 fn sessions_are_ordered_within_their_author_and_unsigned_ones_apart() {
@@ -149,37 +156,39 @@ fn a_full_field_of_acknowledgments_adds_and_a_shorter_one_replaces() {
 #[test]
 fn a_peer_is_asked_for_what_it_holds_and_an_earlier_release_for_anything() {
     let (known, unknown, wanted) = (session(2), session(3), span(0, 9));
-    let mut link = Link::default();
-    link.offers.insert(known, Offer { held: span(1, 5), failed: span(0, 2), ..Offer::default() });
+    let mut links = no_links();
+    let link = links.open(peer(1));
+    link.fetch.offers.insert(known, Offer { held: span(1, 5), failed: span(0, 2), ..Offer::default() });
     assert_eq!([known, unknown].map(|id| link.offered(&id, &wanted)), [span(2, 5), none()]);
     assert_eq!([known, unknown].map(|id| link.has_promised(&id, &wanted)), [true, false]);
-    link.is_legacy = true;
+    let link = legacy_link(&mut links, 1, &PLAIN);
     assert_eq!([known, unknown].map(|id| link.offered(&id, &wanted)), [span(2, 9), span(0, 9)]);
     assert!(!link.has_promised(&known, &wanted));
-    link.failing = Some((0, 0));
+    links.back_off(0, &peer(1));
+    let link = links.open(peer(1));
     assert_eq!([known, unknown].map(|id| link.offered(&id, &wanted)), [none(), none()]);
 }
 
 #[test]
 fn a_peer_is_credible_below_three_strikes_and_gets_one_more_try_after_a_new_watch() {
     for (strikes, is_credible, afterward) in [(0, true, 0), (2, true, 2), (3, false, 2), (9, false, 2)] {
-        let mut link = Link { strikes, ..Link::default() };
-        assert_eq!(link.is_credible(), is_credible);
-        link.allow_another_try();
-        assert_eq!(link.strikes, afterward);
+        let mut fetch = Fetch { strikes, ..Fetch::default() };
+        assert_eq!(fetch.is_credible(), is_credible);
+        fetch.allow_another_try();
+        assert_eq!(fetch.strikes, afterward);
     }
 }
 
 #[test]
 fn a_link_is_backlogged_at_2048_sessions_and_overloaded_at_16384() {
     let sessions = |count| (0..count).map(|session| SessionId { author: [1; 32], session, signed: true }).collect();
-    let mut link = Link { backlog: sessions(2047), claims: sessions(16_383), ..Link::default() };
-    assert_eq!([link.is_backlogged(), link.is_overloaded()], [false; 2]);
-    link.backlog.insert(session(2));
-    link.claims.insert(session(2));
-    assert_eq!([link.is_backlogged(), link.is_overloaded()], [true; 2]);
-    link.clear_offers();
-    assert_eq!([link.is_backlogged(), link.is_overloaded()], [false; 2]);
+    let mut fetch = Fetch { backlog: sessions(2047), claims: sessions(16_383), ..Fetch::default() };
+    assert_eq!([fetch.is_backlogged(), fetch.is_overloaded()], [false; 2]);
+    fetch.backlog.insert(session(2));
+    fetch.claims.insert(session(2));
+    assert_eq!([fetch.is_backlogged(), fetch.is_overloaded()], [true; 2]);
+    fetch.clear_offers();
+    assert_eq!([fetch.is_backlogged(), fetch.is_overloaded()], [false; 2]);
 }
 
 #[test]
@@ -190,7 +199,8 @@ fn a_link_is_connected_from_the_response_on_and_connecting_until_it_has_reconcil
         (LinkState::Reconciled, [false, true, true]),
         (LinkState::Unreachable, [false, false, false]),
     ] {
-        let link = Link { state, ..Link::default() };
+        let mut links = no_links();
+        let link = link_in(&mut links, 1, state, &PLAIN, 0);
         assert_eq!([link.is_connecting(), link.is_connected(), link.is_reconciled()], expected);
     }
 }
@@ -207,24 +217,33 @@ fn a_failed_watch_waits_a_quarter_of_the_outage_and_at_most_2_seconds_if_it_is_n
         (40_000, true, 3000, 2000),
         (LAST, false, 3000, 3_600_000),
     ] {
-        let failing = Some((LAST - outage, LAST));
-        let link = Link { failing, is_neighbor, needed_at: Some(LAST - needed_ago), ..Link::default() };
+        let mut links = no_links();
+        links.need(LAST - needed_ago, peer(1));
+        links.back_off(LAST - outage, &peer(1));
+        links.back_off(LAST, &peer(1));
+        let link = links.open(peer(1));
+        if is_neighbor {
+            link.become_neighbor(1);
+        }
         assert_eq!(link.watch_at(LAST), LAST + delay);
     }
 }
 
 #[test]
 fn only_a_keepers_log_and_an_earlier_release_are_asked_again_for_what_they_did_not_send() {
-    for (keeper, is_legacy, unlogged, retry_at) in [
-        (None, false, none(), None),
-        (None, true, span(0, 2), Some(4050)),
-        (Some([0; 3]), false, span(0, 1), Some(4050)),
-        (Some([0; 3]), false, span(0, 2), None),
+    for (hello, is_legacy, unlogged, retry_at) in [
+        (PLAIN, false, none(), None),
+        (PLAIN, true, span(0, 2), Some(4050)),
+        (KEEPER, false, span(0, 1), Some(4050)),
+        (KEEPER, false, span(0, 2), None),
     ] {
-        let mut link = Link { keeper, is_legacy, retries: 2, ..Link::default() };
-        link.offers.insert(session(2), Offer { unlogged, ..Offer::default() });
+        let mut link = Link::default();
+        link.dial(1, 1);
+        link.connect(1, &hello, is_legacy, None);
+        link.fetch.retries = 2;
+        link.fetch.offers.insert(session(2), Offer { unlogged, ..Offer::default() });
         link.fail(50, session(2), &span(0, 2));
-        assert_eq!((link.retry_at, &link.offers[&session(2)].failed), (retry_at, &span(0, 2)));
+        assert_eq!((link.fetch.retry_at, &link.fetch.offers[&session(2)].failed), (retry_at, &span(0, 2)));
     }
 }
 
@@ -233,7 +252,7 @@ fn the_link_to_the_own_log_is_no_remote_one() {
     let mut links = Links::new(peer(0), true, Vec::new());
     assert!(links.get(&peer(0)).is_some_and(Link::is_reconciled) && !links.any_remote(|_| true));
     links.need(5, peer(1));
-    assert_eq!((links.peers(|link| link.needed_at == Some(5)), links.active().count()), (vec![peer(1)], 2));
+    assert_eq!((links.peers(|link| link.is_needed(5)), links.active().count()), (vec![peer(1)], 2));
 }
 
 /// Keepers from 1 on, of which the last one has the highest version.

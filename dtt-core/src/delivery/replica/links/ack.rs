@@ -1,0 +1,45 @@
+//! A peer's acknowledgments of this node's messages.
+
+use crate::{
+    base::{ranges::Ranges, timeline::Millis},
+    wire::v2::replication::{Have, MAX_PARTS},
+};
+
+/// What a peer has said of one of this node's sessions. The fields are those of a [`Have`].
+#[derive(Debug, Default)]
+pub(crate) struct Ack {
+    pub(crate) confirmed: Ranges,
+    pub(crate) trimmed: Ranges,
+    pub(crate) declined: Ranges,
+    pub(crate) end: u64,
+    pub(crate) settled: u64,
+    /// When `settled` last rose.
+    pub(crate) advanced_at: Option<Millis>,
+}
+
+impl Ack {
+    /// Takes in a Have. Numbers that this node has not `published` are ignored.
+    pub(crate) fn update(&mut self, now: Millis, have: &Have, published: &Ranges) {
+        let fields = [
+            (&mut self.confirmed, &have.confirmed),
+            (&mut self.trimmed, &have.trimmed),
+            (&mut self.declined, &have.declined),
+        ];
+        for (known, said) in fields {
+            // A field at the wire's limit may be one page of a longer list. A shorter field is the whole truth.
+            let is_page = said.parts() == MAX_PARTS;
+            let said = said.within(published);
+            *known = if is_page { known.with(&said) } else { said };
+        }
+        self.end = have.marks.iter().map(|(end, _)| *end).max().unwrap_or(0);
+        if have.settled > self.settled {
+            self.advanced_at = Some(now);
+        }
+        self.settled = have.settled;
+    }
+
+    /// Whether the peer has stored or delivered a message.
+    pub(crate) fn covers(&self, number: u64) -> bool {
+        self.confirmed.contains(number) || self.trimmed.contains(number)
+    }
+}

@@ -1,0 +1,488 @@
+//! One link. Only the transitions in this file change its state, and each state owns the data that ends with it.
+
+use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
+
+use super::{
+    ack::Ack,
+    fetch::Fetch,
+    reasons::{Reason, Reasons},
+};
+use crate::{
+    base::{ids::SessionId, ranges::Ranges, timeline::Millis},
+    delivery::{
+        replica::io::Stamp,
+        timers::{self, ms},
+    },
+    gossip::NeighborKind,
+    wire::v2::replication::{AckMode, Capacity, Hello, SearchStatus},
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    state: State,
+    reasons: Reasons,
+    /// When a gap or a call last waited for the peer.
+    needed_at: Option<Millis>,
+    kind: NeighborKind,
+    /// When the peer was a source of catch-ups even without a log: as a neighbor, or as a member that the search has reached.
+    source: Option<RangeInclusive<Stamp>>,
+    profile: Profile,
+    /// Changes when the link fails or begins anew, since its next watches may reach another process.
+    generation: Stamp,
+    rounds: Rounds,
+    /// When the latest round of values began that the peer has completed in this generation.
+    values_answered: Stamp,
+    /// When a watch last failed before the peer had reconciled, unless the peer has responded since.
+    failed_at: Stamp,
+    pub(crate) fetch: Fetch,
+}
+
+#[derive(Debug)]
+enum State {
+    /// The next watch is due at once, or after the backoff of an outage.
+    Waiting(Option<Outage>),
+    Dialing(Watch, Option<Outage>),
+    Reconciling(Watch),
+    Reconciled(Watch, Millis),
+    /// The link to this node's own log.
+    Local,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self::Waiting(None)
+    }
+}
+
+/// What lasts as long as one watch of the peer's messages. The next watch may reach another log.
+#[derive(Debug, Default)]
+pub(crate) struct Watch {
+    pub(crate) number: u64,
+    /// When the round began that is under way.
+    pub(crate) round: Option<Stamp>,
+    /// The watch acknowledges this node's sessions from this one on. `None` until the request is made.
+    pub(crate) own_from: Option<u64>,
+    pub(crate) acks: BTreeMap<SessionId, Ack>,
+    /// The mode that the peer was last sent. `None` if its release knows none.
+    pub(crate) ack_mode: Option<AckMode>,
+    pub(crate) upload: Upload,
+}
+
+/// The watches that have ended since the peer last responded.
+#[derive(Debug, Clone, Copy)]
+struct Outage {
+    first_at: Millis,
+    last_at: Millis,
+    last: WatchEnd,
+}
+
+/// Every watch ends after some time, so the end of a reconciled one is no failure yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WatchEnd {
+    /// The watch of the peer's values goes on. A closing peer still hands values over.
+    OfMessages,
+    OfBoth,
+    /// The peer had not reconciled.
+    Failure,
+}
+
+/// What the peer's last Hello has said.
+#[derive(Debug, Default)]
+struct Profile {
+    keeper: Option<Capacity>,
+    is_legacy: bool,
+    forgotten_at: Option<Millis>,
+}
+
+/// The rounds of messages that the peer has completed. They outlast a watch that this node renews.
+#[derive(Debug, Default)]
+pub(crate) struct Rounds {
+    /// When the latest one began.
+    answered: Stamp,
+    /// When the first one ended.
+    pub(crate) met_at: Stamp,
+    /// What the peer last said of its search, and when. A peer that says nothing of it takes no follow-up.
+    pub(crate) search: Option<(Millis, SearchStatus)>,
+    /// Whether one came after the peer's search.
+    pub(crate) has_searched: bool,
+}
+
+/// How far the watch of a peer has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LinkState {
+    Dialing,
+    /// The peer has responded, and is sending the entries in which the two indexes differ.
+    Reconciling,
+    /// This node knows the peer's index, and follows its changes.
+    Reconciled,
+    /// The last watch has failed. No answer waits for the peer until it responds again.
+    Unreachable,
+}
+
+/// What a round reconciles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Messages,
+    Values,
+}
+
+/// Whether a keeper has taken all of this node's messages that this node's log holds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Upload {
+    /// The peer does not say so, or there is nothing to take.
+    #[default]
+    Untracked,
+    Awaited,
+    Complete,
+}
+
+/// Transitions.
+impl Link {
+    pub(super) fn new(generation: Stamp) -> Self {
+        Self { generation, ..Self::default() }
+    }
+
+    pub(super) fn local() -> Self {
+        Self { state: State::Local, ..Self::default() }
+    }
+
+    pub(crate) fn dial(&mut self, number: u64, round: Stamp) {
+        if let State::Waiting(outage) = self.state {
+            self.state = State::Dialing(Watch { number, round: Some(round), ..Watch::default() }, outage);
+        }
+    }
+
+    /// The peer has responded to the present watch.
+    pub(crate) fn connect(&mut self, stamp: Stamp, hello: &Hello, is_legacy: bool, forgotten_at: Option<Millis>) {
+        let Some(mut watch) = self.watch_mut().map(std::mem::take) else { return };
+        self.profile = Profile { keeper: hello.keeper, is_legacy, forgotten_at };
+        self.failed_at = 0;
+        self.fetch.allow_another_try();
+        if self.reasons.contains(Reason::Search) {
+            self.become_source(stamp);
+        }
+        watch.ack_mode = watch.ack_mode.filter(|_| hello.takes_ack_mode);
+        watch.upload = if hello.sends_caught_up && self.is_keeper() { Upload::Awaited } else { Upload::Untracked };
+        if is_legacy {
+            // Such a peer is asked about each message.
+            watch.own_from = None;
+        }
+        self.state = State::Reconciling(watch);
+    }
+
+    /// The peer has completed the round of messages that is under way, if there is one.
+    pub(crate) fn end_round(&mut self, now: Millis, stamp: Stamp, search: Option<SearchStatus>) {
+        let Some(round) = self.watch_mut().and_then(|watch| watch.round.take()) else { return };
+        self.rounds.answered = self.rounds.answered.max(round);
+        // A responder begins a later round only when its search has ended.
+        self.rounds.has_searched = self.is_reconciled() || search != Some(SearchStatus::Running);
+        self.rounds.search = search.map(|status| (now, status));
+        if self.rounds.met_at == 0 {
+            self.rounds.met_at = stamp;
+        }
+        if let State::Dialing(watch, _) | State::Reconciling(watch) = &mut self.state {
+            self.state = State::Reconciled(std::mem::take(watch), now);
+            self.reasons.remove(Reason::Search);
+            self.reasons.remove(Reason::Visit);
+            self.needed_at = Some(now);
+        }
+    }
+
+    pub(crate) fn end_round_of_values(&mut self, round: Stamp) {
+        self.values_answered = self.values_answered.max(round);
+    }
+
+    /// The watch of the peer's messages has ended, or is given up.
+    pub(super) fn back_off(&mut self, now: Millis, stamp: Stamp) {
+        let last = if self.is_reconciled() { WatchEnd::OfMessages } else { WatchEnd::Failure };
+        let first_at = self.outage().map_or(now, |outage| outage.first_at);
+        self.state = State::Waiting(Some(Outage { first_at, last_at: now, last }));
+        self.rounds = Rounds::default();
+        self.reasons.remove(Reason::Search);
+        if last == WatchEnd::Failure {
+            self.begin_generation(stamp);
+            self.failed_at = stamp;
+        }
+    }
+
+    /// Ends the watch of the peer's messages, and any backoff. Returns the watch's number.
+    pub(super) fn renew(&mut self) -> Option<u64> {
+        let number = self.watch_number();
+        self.state = State::Waiting(None);
+        number
+    }
+
+    /// Forgets the peer's answers, and ends the watch of its values.
+    pub(super) fn begin_generation(&mut self, stamp: Stamp) {
+        self.generation = stamp;
+        self.rounds = Rounds::default();
+        self.values_answered = 0;
+        if let State::Waiting(Some(outage)) | State::Dialing(_, Some(outage)) = &mut self.state
+            && outage.last == WatchEnd::OfMessages
+        {
+            outage.last = WatchEnd::OfBoth;
+        }
+    }
+
+    /// A link that waits goes on as after its first failure.
+    pub(crate) fn shorten_backoff(&mut self) {
+        if let State::Waiting(Some(outage)) = &mut self.state {
+            outage.first_at = outage.last_at;
+        }
+    }
+
+    /// The failure detector's verdict counts as a failed dial.
+    pub(crate) fn declare_dead(&mut self, stamp: Stamp) {
+        self.failed_at = stamp;
+    }
+
+    pub(crate) fn become_neighbor(&mut self, stamp: Stamp) {
+        self.reasons.insert(Reason::Neighbor);
+        self.become_source(stamp);
+    }
+
+    fn become_source(&mut self, stamp: Stamp) {
+        let since = self.source.as_ref().map_or(stamp, |source| *source.start());
+        self.source = Some(since..=Stamp::MAX);
+    }
+
+    /// The peer stays a source of the catch-ups that have begun by now.
+    pub(crate) fn end_neighborhood(&mut self, stamp: Stamp) {
+        self.reasons.remove(Reason::Neighbor);
+        self.kind = NeighborKind::default();
+        self.source = self.source.as_ref().map(|source| *source.start()..=stamp);
+    }
+
+    pub(crate) fn set_kind(&mut self, kind: NeighborKind) {
+        self.kind = kind;
+    }
+
+    /// Keeps the link open for one of the reasons that a reconciliation ends.
+    pub(crate) fn await_reconciliation(&mut self, reason: Reason) {
+        debug_assert!(matches!(reason, Reason::Search | Reason::Visit));
+        if !self.is_reconciled() {
+            self.reasons.insert(reason);
+        }
+    }
+
+    pub(crate) fn need(&mut self, now: Millis) {
+        self.needed_at = Some(now);
+    }
+
+    /// The peer was asked for these numbers, and has not sent them.
+    pub(crate) fn fail(&mut self, now: Millis, id: SessionId, numbers: &Ranges) {
+        let offer = self.fetch.offers.entry(id).or_default();
+        offer.failed = offer.failed.with(numbers);
+        // Memory does not get back what it has dropped, but a disk or a rate limit recovers.
+        let may_be_logged = !numbers.without(&offer.unlogged).is_empty();
+        if self.is_keeper() && may_be_logged || self.is_legacy() {
+            self.fetch.retry_at.get_or_insert(now + ms(timers::OFFER_BACKOFF.delay(self.fetch.retries)));
+        }
+    }
+}
+
+/// The state.
+impl Link {
+    pub(crate) fn state(&self) -> LinkState {
+        match self.state {
+            State::Reconciling(_) => LinkState::Reconciling,
+            State::Reconciled(..) | State::Local => LinkState::Reconciled,
+            State::Waiting(outage) | State::Dialing(_, outage) => match outage {
+                // Only a keeper is waited for until its next watch has ended too.
+                Some(outage) if outage.last == WatchEnd::Failure || !self.is_keeper() => LinkState::Unreachable,
+                _ => LinkState::Dialing,
+            },
+        }
+    }
+
+    /// Whether the peer has yet to say what it holds, and has not failed to.
+    pub(crate) fn is_connecting(&self) -> bool {
+        matches!(self.state(), LinkState::Dialing | LinkState::Reconciling)
+    }
+
+    /// Whether the peer has responded to the present watch.
+    pub(crate) fn is_connected(&self) -> bool {
+        matches!(self.state(), LinkState::Reconciling | LinkState::Reconciled)
+    }
+
+    pub(crate) fn is_reconciled(&self) -> bool {
+        self.state() == LinkState::Reconciled
+    }
+
+    pub(crate) fn reconciled_at(&self) -> Option<Millis> {
+        if let State::Reconciled(_, at) = self.state { Some(at) } else { None }
+    }
+
+    pub(crate) fn watch(&self) -> Option<&Watch> {
+        match &self.state {
+            State::Dialing(watch, _) | State::Reconciling(watch) | State::Reconciled(watch, _) => Some(watch),
+            State::Waiting(_) | State::Local => None,
+        }
+    }
+
+    pub(crate) fn watch_mut(&mut self) -> Option<&mut Watch> {
+        match &mut self.state {
+            State::Dialing(watch, _) | State::Reconciling(watch) | State::Reconciled(watch, _) => Some(watch),
+            State::Waiting(_) | State::Local => None,
+        }
+    }
+
+    pub(crate) fn watch_number(&self) -> Option<u64> {
+        self.watch().map(|watch| watch.number)
+    }
+
+    pub(crate) fn is_in_round(&self) -> bool {
+        self.watch().is_some_and(|watch| watch.round.is_some())
+    }
+
+    pub(crate) fn ack(&self, id: &SessionId) -> Option<&Ack> {
+        self.watch()?.acks.get(id)
+    }
+
+    /// Whether the peer has responded to a watch that does not acknowledge this session.
+    pub(crate) fn omits_acks_of(&self, session: u64) -> bool {
+        self.is_connected() && self.watch().is_some_and(|watch| watch.own_from > Some(session))
+    }
+
+    pub(crate) fn upload(&self) -> Upload {
+        self.watch().map_or(Upload::Untracked, |watch| watch.upload)
+    }
+
+    fn outage(&self) -> Option<Outage> {
+        if let State::Waiting(outage) | State::Dialing(_, outage) = self.state { outage } else { None }
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.outage().is_some()
+    }
+
+    pub(crate) fn carries_only_values(&self) -> bool {
+        self.outage().is_some_and(|outage| outage.last == WatchEnd::OfMessages)
+    }
+
+    /// When the next watch may begin.
+    pub(crate) fn watch_at(&self, now: Millis) -> Millis {
+        let Some(Outage { first_at, last_at, .. }) = self.outage() else { return now };
+        let delay = timers::LINK_BACKOFF.after_failing_for(Duration::from_millis((last_at - first_at) as u64 / 4));
+        let is_urgent = self.is_neighbor() || self.is_needed(now);
+        last_at + ms(if is_urgent { delay.min(timers::URGENT_LINK_BACKOFF) } else { delay })
+    }
+
+    pub(crate) fn assert_invariants(&self, clock: Stamp) {
+        let latest = self.rounds.answered.max(self.values_answered).max(self.generation).max(self.failed_at);
+        assert!(latest <= clock, "a stamp of the future would answer a later call: {self:?}");
+        if self.is_neighbor() {
+            assert!(self.source_for(clock).is_some(), "each neighbor is a source: {self:?}");
+        } else {
+            assert_eq!(self.kind, NeighborKind::default(), "only a neighbor has a kind");
+        }
+        let awaits_reconciliation = self.reasons.contains(Reason::Search) || self.reasons.contains(Reason::Visit);
+        assert!(!awaits_reconciliation || !self.is_reconciled(), "the link would never close: {self:?}");
+        assert!(!self.is_failing() || !self.rounds.has_searched, "an outage takes the answers back: {self:?}");
+        assert!(self.upload() == Upload::Untracked || self.is_keeper(), "only a keeper takes an upload: {self:?}");
+        assert!(self.fetch.backlog.len() <= self.fetch.claims.len(), "the backlog is a part of the claims");
+    }
+}
+
+/// The peer.
+impl Link {
+    pub(crate) fn stored_reasons(&self) -> Reasons {
+        self.reasons
+    }
+
+    pub(crate) fn is_neighbor(&self) -> bool {
+        self.reasons.contains(Reason::Neighbor)
+    }
+
+    pub(crate) fn is_needed(&self, now: Millis) -> bool {
+        self.needed_at.is_some_and(|at| now < at + ms(timers::LINK_LINGER))
+    }
+
+    pub(crate) fn kind(&self) -> NeighborKind {
+        self.kind
+    }
+
+    /// Whether the peer is a neighbor that acknowledges nothing.
+    pub(crate) fn is_leaf(&self) -> bool {
+        matches!(self.kind, NeighborKind::Leaf | NeighborKind::ReadingLeaf)
+    }
+
+    pub(crate) fn capacity(&self) -> Option<Capacity> {
+        self.profile.keeper
+    }
+
+    pub(crate) fn is_keeper(&self) -> bool {
+        self.profile.keeper.is_some()
+    }
+
+    /// Whether the peer is being dialed or is reconciling, and is not known to lack a log.
+    pub(crate) fn may_be_keeper(&self) -> bool {
+        self.is_connecting() && (self.is_keeper() || self.rounds.met_at == 0)
+    }
+
+    /// An earlier release sends no Haves, so it may hold anything.
+    pub(crate) fn is_legacy(&self) -> bool {
+        self.profile.is_legacy
+    }
+
+    /// When the newest session published that the peer has dropped, if this node has never heard of that session.
+    pub(crate) fn forgotten_at(&self) -> Option<Millis> {
+        self.profile.forgotten_at
+    }
+
+    /// Whether the peer is a leaf of this node that takes no messages, has reconciled, and has not failed since.
+    pub(crate) fn is_healthy_leaf(&self) -> bool {
+        let is_leaf = self.kind == NeighborKind::Leaf && !self.is_keeper() && !self.is_legacy();
+        is_leaf && self.is_reconciled() && self.fetch.strikes == 0 && self.fetch.timeouts == 0
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.is_healthy_leaf() && self.rounds.has_searched && !self.is_in_round() && self.fetch.is_idle()
+    }
+
+    pub(crate) fn generation(&self) -> Stamp {
+        self.generation
+    }
+
+    pub(crate) fn rounds(&self) -> &Rounds {
+        &self.rounds
+    }
+
+    /// Since when the peer is a source, with or without a log, of a catch-up that began at this stamp.
+    pub(crate) fn source_for(&self, began: Stamp) -> Option<Stamp> {
+        self.source.as_ref().filter(|source| began <= *source.end()).map(|source| *source.start())
+    }
+
+    /// When the latest round began that the peer has completed.
+    pub(crate) fn answered(&self, subject: Subject) -> Stamp {
+        match subject {
+            Subject::Messages => self.rounds.answered,
+            Subject::Values => self.values_answered,
+        }
+    }
+
+    /// A newcomer's answer counts only when its own search has ended.
+    pub(crate) fn has_answered(&self, subject: Subject, since: Stamp) -> bool {
+        self.rounds.has_searched && self.answered(subject) >= since
+    }
+
+    pub(crate) fn has_failed(&self, since: Stamp) -> bool {
+        self.failed_at >= since
+    }
+
+    /// Those of the `wanted` numbers that the peer is worth asking for.
+    pub(crate) fn offered(&self, id: &SessionId, wanted: &Ranges) -> Ranges {
+        match self.fetch.offers.get(id) {
+            _ if self.is_failing() => Ranges::default(),
+            Some(offer) if self.is_legacy() => wanted.without(&offer.failed),
+            Some(offer) => wanted.within(&offer.held).without(&offer.failed),
+            None if self.is_legacy() => wanted.clone(),
+            None => Ranges::default(),
+        }
+    }
+
+    /// Whether the peer has said that it holds any of these numbers, and has not taken that back.
+    pub(crate) fn has_promised(&self, id: &SessionId, numbers: &Ranges) -> bool {
+        !self.is_legacy() && !self.offered(id, numbers).is_empty()
+    }
+}

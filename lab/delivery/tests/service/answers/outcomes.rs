@@ -1,0 +1,105 @@
+//! `sync` says why it has ended, and is complete only with evidence.
+
+use std::{future::poll_fn, pin::pin, task::Poll};
+
+use super::*;
+use crate::{
+    machine::lock,
+    values::{set, values},
+};
+
+#[test]
+fn a_silent_keeper_fails_sync_and_holds_values_up_until_it_is_back() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        set(&keeper, "door", "open").await.unwrap();
+        let _other = world.peer().await.meet(&keeper).await;
+        let reader = world.peer().await.meet(&keeper).await;
+        sleep(seconds(6.0)).await;
+        assert_eq!(report(&reader).await, (SyncOutcome::Complete, true));
+        machine.set_cut_off(true);
+        set(&keeper, "door", "locked").await.unwrap();
+        let outage = async {
+            assert_eq!(report(&reader).await, (SyncOutcome::KeeperLost, false));
+            assert_eq!(report(&reader).await, (SyncOutcome::Complete, false), "it was gone before this call");
+            machine.set_cut_off(false);
+        };
+        assert_eq!(tokio::join!(values(&reader), outage).0.unwrap(), "door=locked");
+    });
+}
+
+#[test]
+fn a_timeout_a_pause_and_a_close_are_told_apart() {
+    simulate(async |mut world| {
+        let member = world.peer().await.join(&Ticket::random()).await;
+        assert_eq!(report(&member).await, (SyncOutcome::TimedOut, false));
+        let call = report(&member);
+        sleep(seconds(1.0)).await;
+        member.set_paused(true).await;
+        assert_eq!(call.await, (SyncOutcome::Interrupted, false));
+        let call = report(&member);
+        sleep(seconds(1.0)).await;
+        member.close(false).await;
+        assert_eq!(call.await, (SyncOutcome::TopicClosed, false));
+    });
+}
+
+#[test]
+fn a_full_table_and_a_full_disk_are_told_apart() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        let small = world.peer().await.meet_with(&keeper, with_options("values.size=64KiB")).await;
+        for key in ["a", "b", "c"] {
+            keeper.call(|topic| async move { topic.set(key, vec![0; 60_000]).await.unwrap() }).await;
+        }
+        assert_eq!(report(&small).await, (SyncOutcome::TableFull, true));
+        assert_eq!(report(&keeper).await, (SyncOutcome::ValuesUnconfirmed, false));
+        lock(&machine.disk).is_full = true;
+        small.publish(numbered(0..2, 400_000)).await;
+        assert_eq!(report(&keeper).await.0, SyncOutcome::LogFailed);
+    });
+}
+
+#[test]
+fn a_leaf_beside_leaves_waits_for_a_keeper() {
+    simulate(async |mut world| {
+        let other = world.peer().await.join_with(&Ticket::random(), with_options(JOB)).await;
+        let leaf = world.peer().await.meet_with(&other, with_options(JOB)).await;
+        let mut events = other.call(|topic| async move { topic.subscribe() }).await;
+        assert_eq!(report(&other).await, (SyncOutcome::Complete, false), "leaves alone catch up");
+        set(&leaf, "battery", "80").await.unwrap();
+        leaf.publish(numbered(0..1, 4)).await;
+        let call = report(&leaf);
+        receives(&mut events, 0..1).await;
+        sleep(seconds(20.0)).await;
+        let machine = Machine::new(&mut world);
+        let keeper = machine.meet(&leaf).await;
+        assert_eq!(call.await, (SyncOutcome::Complete, true));
+        assert_eq!(machine.durable(&keeper.ticket()).await, [0]);
+    });
+}
+
+#[test]
+fn a_call_that_is_canceled_while_the_node_is_suspended_again_leaves_the_loss_to_the_next() {
+    simulate(async |mut world| {
+        let keeper = world.peer().await.join_with(&Ticket::random(), with_options(PICKY_KEEPER)).await;
+        let author = world.peer().await.meet_with(&keeper, with_log()).await;
+        author.publish(numbered(0..1, LARGE)).await;
+        let node = author.peer.node.clone();
+        let cancel = async move {
+            node.suspend().await;
+            let mut call = pin!(node.sync(LONG));
+            for is_paused in [true, false] {
+                while node.is_paused() == is_paused {
+                    assert!(poll_fn(|cx| Poll::Ready(call.as_mut().poll(cx).is_pending())).await);
+                    sleep(seconds(0.001)).await;
+                }
+            }
+        };
+        author.peer.run(cancel).await;
+        assert_eq!(report(&author).await.0, SyncOutcome::MessagesLost);
+        assert_eq!(report(&author).await.0, SyncOutcome::Complete);
+    });
+}

@@ -1,0 +1,53 @@
+//! A watch tells the values from before its node has caught up from later changes.
+
+use dtt_core::ValueWatch;
+
+use super::{
+    newcomers::{distant_keeper, start_together},
+    *,
+};
+use crate::values::{set, values};
+
+async fn watch(member: &Member) -> ValueWatch {
+    member.call(|topic| async move { topic.watch("#").unwrap() }).await
+}
+
+async fn is_next_replayed(watch: &ValueWatch) -> bool {
+    timeout(LONG, watch.next()).await.expect("a value comes").unwrap().replayed
+}
+
+#[test]
+fn newcomers_that_meet_first_get_old_values_as_replayed() {
+    simulate(async |mut world| {
+        for options in ["delivery.publish_only=false", JOB] {
+            let (machine, keeper) = distant_keeper(&mut world).await;
+            machine.network.disturb_dht();
+            let [one, other] = start_together(&mut world, &keeper.invitation(), options).await;
+            let watches = [watch(&one).await, watch(&other).await];
+            for watch in &watches {
+                assert!(is_next_replayed(watch).await, "{options}");
+            }
+            values(&one).await.unwrap();
+            // It is too large to be pushed.
+            keeper.call(|topic| async move { topic.set("picture", vec![0; LARGE]).await.unwrap() }).await;
+            assert!(!is_next_replayed(&watches[0]).await, "{options}");
+        }
+    });
+}
+
+#[test]
+fn a_watcher_that_has_been_alone_gets_its_first_neighbors_table_as_replayed_and_changes_after_an_outage_as_new() {
+    simulate(async |mut world| {
+        let watcher = world.peer().await.join(&Ticket::random()).await;
+        let watch = watch(&watcher).await;
+        sleep(seconds(30.0)).await;
+        let machine = Machine::new(&mut world);
+        for (content, is_replayed) in [("open", true), ("locked", false)] {
+            let writer = restart(&machine, &watcher.invitation(), with_log()).await;
+            set(&writer, "door", content).await.unwrap();
+            assert_eq!(is_next_replayed(&watch).await, is_replayed);
+            values(&watcher).await.unwrap();
+            writer.exit().await;
+        }
+    });
+}
