@@ -121,18 +121,21 @@ impl Connections {
     pub(crate) fn close_unused(&self, usage: &PeerUsage) {
         let now = Instant::now();
         let mut all = self.lock();
-        all.retain(|established| established.open().is_some());
-        let gossips = |established: &Watched| established.open().filter(|connection| connection.is_gossip());
+        // Upgrading a handle takes the connection's locks, so it is done once.
+        let mut open = Vec::with_capacity(all.len());
         let mut accepted = Vec::new();
-        for established in all.iter_mut() {
-            let Some(connection) = gossips(established) else { continue };
-            established.sample(&connection, usage.is_used(&connection.remote_id()), now);
-            if !connection.is_client() {
-                accepted.push((connection.remote_id(), established.since, established.active_at));
+        all.retain_mut(|established| {
+            let Some(connection) = established.open() else { return false };
+            if connection.is_gossip() {
+                established.sample(&connection, usage.is_used(&connection.remote_id()), now);
+                if !connection.is_client() {
+                    accepted.push((connection.remote_id(), established.since, established.active_at));
+                }
             }
-        }
-        for established in all.iter() {
-            let Some(connection) = gossips(established) else { continue };
+            open.push(connection);
+            true
+        });
+        for (established, connection) in all.iter().zip(open).filter(|(_, connection)| connection.is_gossip()) {
             let peer = connection.remote_id();
             // A node dials again only if it has no use for its older connections to us. If it dialed two at the same
             // time, what comes over them shows which one it uses.
@@ -143,7 +146,7 @@ impl Connections {
             };
             // A request or a watch may be silent for long, and stays on the connection where it began.
             let is_drained = !usage.has_streams(&connection);
-            let replaced = !connection.is_client() && is_drained && accepted.iter().any(replaces);
+            let replaced = is_drained && !connection.is_client() && accepted.iter().any(replaces);
             if replaced || established.is_unused() {
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), replaced, "unused connection closed");
                 connection.close(0, UNUSED);

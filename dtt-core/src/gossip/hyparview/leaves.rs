@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The most leaves of one member in one topic.
-pub(crate) const MAX_LEAVES: usize = 512;
+pub(crate) const MAX_LEAVES: usize = 2_000;
 /// After so many refusals in a row, a leaf waits for discovery's next attempt.
 const MAX_REFUSALS: usize = 16;
 
@@ -291,13 +291,13 @@ mod tests {
     fn a_full_host_refuses_a_leaf_and_takes_a_released_one_into_its_active_view() {
         let mut host = Overlay::new(Swarm::new(0, PeerData::default(), Config::default(), [0; 32]), Some(Role::Member));
         assert_eq!(join(&mut host, 1, Role::EarlierLeaf), Some(NeighborKind::ReadingLeaf));
-        for peer in 2..=512 {
+        for peer in 2..=2000 {
             assert_eq!(join(&mut host, peer, Role::Leaf), Some(NeighborKind::Leaf));
         }
-        assert_eq!(join(&mut host, 513, Role::Leaf), None);
-        assert_eq!(join(&mut host, 514, Role::EarlierLeaf), Some(NeighborKind::Member));
+        assert_eq!(join(&mut host, 2001, Role::Leaf), None);
+        assert_eq!(join(&mut host, 2002, Role::EarlierLeaf), Some(NeighborKind::Member));
         assert_eq!(join(&mut host, 2, Role::ReadingLeaf), Some(NeighborKind::ReadingLeaf));
         host.handle(InEvent::PeerDisconnected(3), Instant::now());
-        assert_eq!(join(&mut host, 513, Role::Leaf), Some(NeighborKind::Leaf));
+        assert_eq!(join(&mut host, 2001, Role::Leaf), Some(NeighborKind::Leaf));
     }
 }

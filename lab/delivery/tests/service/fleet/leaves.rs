@@ -31,7 +31,7 @@ fn five_hundred_leaves_start_at_once_and_the_513th_is_refused() {
         let last = world.peer().await.join_with(&keeper.invitation(), with_options(JOB)).await;
         let refused = last.call(|it| async move { it.joined_within(seconds(5.0)).await }).await;
         let Err(Error::NotJoined { why, .. }) = refused else { panic!("{refused:?}") };
-        assert!(why.contains("512") && why.contains("delivery.publish_only"), "{why}");
+        assert!(why.contains("2000") && why.contains("delivery.publish_only"), "{why}");
         assert!(are_leaves_of(&keeper, &leaves) && total(&leaves, |it| it.alone) == 0);
         assert_eq!(world.cost().1, 513);
     });
