@@ -65,6 +65,8 @@ pub(crate) enum Feature {
     OverlappingSyncs,
     /// Members that only publish stay connected, more of them than one member takes as neighbors. It brings `Values` with it.
     Sensors,
+    /// All keepers fall silent just before a call, while another member still answers.
+    LostKeepers,
     Hours,
     /// Another process uses the key and the log of a suspended one.
     Extension,
@@ -119,7 +121,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 70] = [
+const PERCENTAGES: [(Feature, u32); 71] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
@@ -190,6 +192,7 @@ const PERCENTAGES: [(Feature, u32); 70] = [
     (PublishingReader, 30),
     (IgnoredRemoval, 60),
     (Guests, 30),
+    (LostKeepers, 5),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -257,7 +260,7 @@ impl Feature {
     pub(super) fn needs_log(self) -> bool {
         let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue);
         let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal | Together);
-        let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore);
+        let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore | LostKeepers);
         is_option || is_use || is_fault || self.concerns_single_files() || self.concerns_access()
     }
 

@@ -10,7 +10,7 @@ const MINUTE: u64 = 60_000;
 
 type Workload = fn(&mut Draft);
 
-const WORKLOADS: [(Feature, Workload); 18] = [
+const WORKLOADS: [(Feature, Workload); 19] = [
     (Feature::LargePayloads, large_payloads),
     (Feature::Jobs, jobs),
     (Feature::Extension, extension),
@@ -29,6 +29,7 @@ const WORKLOADS: [(Feature, Workload); 18] = [
     (Feature::Together, together),
     (Feature::OverlappingSyncs, overlapping_syncs),
     (Feature::Sensors, sensors),
+    (Feature::LostKeepers, lost_keepers),
 ];
 
 pub(super) fn add(draft: &mut Draft) {
@@ -237,6 +238,24 @@ fn sensors(draft: &mut Draft) {
             draft.after(&[100], [Step::Write(*sensor, WritePlan::PLAIN)]);
         }
     }
+}
+
+fn lost_keepers(draft: &mut Draft) {
+    let members = draft.scenario.members.iter().enumerate();
+    let keepers: BTreeSet<usize> = members.filter(|(_, member)| member.is_keeper()).map(|(who, _)| who).collect();
+    let stores = keepers.len().min(2);
+    let [caller, bystander] = [(); 2].map(|()| draft.add(Member::default()));
+    draft.go_to_end();
+    draft.after(&[0], (0..draft.count).chain([caller, bystander]).map(Step::Start));
+    draft.after(&[10_000], [Step::Publish(caller, vec![20])]);
+    draft.after(&[2000], [Step::Partition(keepers)]);
+    draft.after(&[0, 500], [Step::Sync(caller)]);
+    if draft.has(Feature::Values) {
+        draft.after(&[0], [Step::Values(bystander)]);
+    }
+    // By now, the connections to the keepers have timed out.
+    draft.after(&[21_000], [Step::Confirm(caller, stores, Which::Last)]);
+    draft.after(&[21_000], [Step::Partition(BTreeSet::new())]);
 }
 
 fn confirmations(draft: &mut Draft) {
