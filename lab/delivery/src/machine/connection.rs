@@ -30,7 +30,7 @@ use tokio::{
 
 use super::{
     lock,
-    network::Socket,
+    network::{Socket, Status},
     stream::{Inbound, Pipe, WINDOW},
     tampering::Rewriter,
 };
@@ -62,6 +62,8 @@ struct Side {
     /// What a packet takes beside the network's delay.
     distance: Duration,
     id: EndpointId,
+    /// Its number among the contacts of the network.
+    contact: usize,
     /// Packets on their way here, each with the time of its arrival.
     in_flight: Mutex<VecDeque<(Instant, Packet)>>,
     sent: Notify,
@@ -95,6 +97,7 @@ impl Side {
 
     fn end(&self, reason: Closed) {
         if !self.is_closed() {
+            self.socket.network.close_contact(self.contact);
             self.closed.send_replace(Some(reason));
             lock(&self.pipes).iter().filter_map(Weak::upgrade).for_each(|pipe| lock(&pipe).wake());
         }
@@ -117,6 +120,9 @@ impl Side {
         let mut changed = network.changed.subscribe();
         while !self.is_closed() {
             if !self.socket.reaches(&from.socket, self.is_tunneled) {
+                if lock(&self.socket.state).status != Status::Killed {
+                    network.note_failure(network.begin_attempt(), self.socket.machine, from.id);
+                }
                 let healed = changed.wait_for(|()| self.socket.reaches(&from.socket, self.is_tunneled));
                 if timeout(IDLE_TIMEOUT, healed).await.is_err() {
                     return self.end(Closed::Lost);
@@ -180,8 +186,11 @@ impl End {
     pub(super) fn pair(ends: [(Arc<Socket>, EndpointId); 2], is_tunneled: bool) -> [Arc<Self>; 2] {
         let id = ends[0].0.network.next_id();
         let distance = ends[0].0.network.distance(ends[0].0.machine, ends[1].0.machine);
+        let machines = [ends[0].0.machine, ends[1].0.machine];
         let [client, server] = ends.map(|(socket, id)| {
+            let peer = if socket.machine == machines[0] { machines[1] } else { machines[0] };
             Arc::new(Side {
+                contact: socket.network.open_contact(socket.machine, peer),
                 socket,
                 is_tunneled,
                 distance,

@@ -31,12 +31,16 @@ pub(crate) struct Disk {
     unsynced_removals: Vec<(PathBuf, Name)>,
     /// Each change that has become durable, with its time.
     history: Vec<(Instant, Record)>,
+    /// The time of each flush, and the [`version`](Self::version) after it. Several may share a time.
+    pub(crate) flushes: Vec<(Instant, usize)>,
     /// When a rebuilt log has taken the place of a damaged one.
     pub(crate) rebuilds: Vec<Instant>,
     pub(crate) is_full: bool,
     /// Such a disk needs room to overwrite a page, too.
     pub(crate) is_copy_on_write: bool,
     pub(crate) is_slow: bool,
+    /// A flush succeeds, and does nothing. Only a planted bug sets it.
+    pub(crate) skips_flushes: bool,
     /// Like SMB on macOS, it refuses a full flush, and has only a plain `fsync`.
     pub(crate) lacks_full_flush: bool,
     /// Like FAT on macOS, it gives all empty files one inode number, and a file its own at the first write.
@@ -188,6 +192,7 @@ impl Disk {
         let changes = std::mem::take(&mut self.files[inode].unsynced);
         self.make_durable(inode, changes);
         self.unsynced_removals.clear();
+        self.flushes.push((Instant::now(), self.history.len()));
     }
 
     fn make_durable(&mut self, inode: Inode, changes: Vec<Change>) {

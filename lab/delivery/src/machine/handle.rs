@@ -32,7 +32,10 @@ impl Handle {
 
     pub(super) fn fsync(&self) -> Result<(), BackendError> {
         self.survive(|_| ())?;
-        lock(&self.disk).sync(self.inode);
+        let mut disk = lock(&self.disk);
+        if !disk.skips_flushes {
+            disk.sync(self.inode);
+        }
         Ok(())
     }
 

@@ -21,7 +21,7 @@ use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
 pub(crate) use audit::read_log;
 pub(crate) use disk::{Backup, Disk};
-pub(crate) use network::{Lookup, Nat, Network, Status, Traffic};
+pub(crate) use network::{Contact, Failure, Lookup, Nat, Network, Status, Traffic};
 pub(crate) use process::{Clock, EPOCH, Process};
 pub(crate) use tampering::{Place, Tamper};
 

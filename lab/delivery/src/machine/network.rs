@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{Ipv4Addr, SocketAddr},
+    ops::Range,
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -31,6 +32,23 @@ pub(crate) struct Lookup {
     pub(crate) began: Duration,
     /// The nodes that have stored the values in the answer.
     pub(crate) publishers: Vec<EndpointId>,
+}
+
+/// A connection, as one of its two machines had it.
+#[derive(Debug, Clone)]
+pub(crate) struct Contact {
+    pub(crate) machine: usize,
+    pub(crate) peer: usize,
+    pub(crate) open: Range<Duration>,
+}
+
+/// A machine has failed to reach a node: a dial was never answered, or a connection fell silent.
+#[derive(Debug, Clone)]
+pub(crate) struct Failure {
+    pub(crate) machine: usize,
+    pub(crate) peer: EndpointId,
+    /// From the first unanswered handshake to the last, or the moment when the silence began.
+    pub(crate) time: Range<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,6 +159,9 @@ pub(super) struct State {
     /// The last values under each key. Different DHT nodes hold different ones.
     pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
     pub(super) lookups: Vec<Lookup>,
+    contacts: Vec<Contact>,
+    /// A dial has `None` until a handshake goes unanswered, and again once it has succeeded.
+    pub(super) failures: Vec<Option<Failure>>,
     pub(super) is_dht_disturbed: bool,
     /// What each lookup takes beside its round trips.
     pub(super) lookup_delay: Duration,
@@ -226,6 +247,39 @@ impl Network {
 
     pub(crate) fn lookups(&self) -> Vec<Lookup> {
         lock(&self.state).lookups.clone()
+    }
+
+    pub(crate) fn contacts(&self) -> Vec<Contact> {
+        lock(&self.state).contacts.clone()
+    }
+
+    /// Returns the number by which to close it.
+    pub(super) fn open_contact(&self, machine: usize, peer: usize) -> usize {
+        let contacts = &mut lock(&self.state).contacts;
+        contacts.push(Contact { machine, peer, open: self.start.elapsed()..Duration::MAX });
+        contacts.len() - 1
+    }
+
+    pub(super) fn close_contact(&self, number: usize) {
+        lock(&self.state).contacts[number].open.end = self.start.elapsed();
+    }
+
+    pub(crate) fn failures(&self) -> Vec<Failure> {
+        lock(&self.state).failures.iter().flatten().cloned().collect()
+    }
+
+    /// Returns the number of an attempt to reach a node.
+    pub(super) fn begin_attempt(&self) -> usize {
+        let failures = &mut lock(&self.state).failures;
+        failures.push(None);
+        failures.len() - 1
+    }
+
+    pub(super) fn note_failure(&self, attempt: usize, machine: usize, peer: EndpointId) {
+        let now = self.start.elapsed();
+        let failures = &mut lock(&self.state).failures;
+        let failure = failures[attempt].get_or_insert(Failure { machine, peer, time: now..now });
+        failure.time.end = now;
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

@@ -92,6 +92,7 @@ impl Process {
 /// The handshake is repeated with backoff, until the caller gives up.
 async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
     let (network, mut backoff) = (&client.network, Duration::from_secs(1));
+    let attempt = network.begin_attempt();
     loop {
         sleep(network.latency() + network.latency()).await;
         // A tunnel has two hops, and the handshake follows the frame that opens it at the other end.
@@ -116,9 +117,11 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
                 lock(&server.state).connections.push(server_end.downgrade());
                 server.accepted.push(server_end);
                 lock(&network.state).traffic.connections += 1;
+                lock(&network.state).failures[attempt] = None;
                 return Some(client_end);
             }
         }
+        network.note_failure(attempt, client.machine, peer);
         sleep(backoff).await;
         backoff *= 2;
     }
