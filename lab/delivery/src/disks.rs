@@ -3,6 +3,7 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     path::{Path, PathBuf},
     rc::Rc,
     sync::{Arc, Mutex},
@@ -30,6 +31,10 @@ pub(crate) trait Audit {
     fn values(&self, member: usize, at: Duration) -> Table;
     /// The file that `backup` has written, without any other file.
     fn backup(&self, member: usize, at: Duration) -> Contents;
+    /// Whether a file was flushed after the start of this time, and by its end.
+    fn has_flushed(&self, member: usize, time: Range<Duration>) -> bool;
+    /// Whether the log had a message after any such flush. The search begins near `likely`.
+    fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, likely: Duration) -> bool;
 }
 
 pub(crate) struct Disks {
@@ -56,9 +61,20 @@ impl Disks {
     }
 
     fn durable(&self, member: usize, at: Duration) -> (Contents, Table) {
+        let version = lock(&self.machines[member].0).version(self.start + at);
+        self.read_version(member, at, version)
+    }
+
+    /// The time and the resulting version of each flush.
+    fn flushes(&self, member: usize, time: Range<Duration>) -> Vec<(Duration, usize)> {
+        let disk = lock(&self.machines[member].0);
+        let flushes = disk.flushes.iter().map(|(at, version)| (*at - self.start, *version));
+        flushes.filter(|(at, _)| time.start < *at && *at <= time.end).collect()
+    }
+
+    fn read_version(&self, member: usize, at: Duration, version: usize) -> (Contents, Table) {
         let (disk, paths) = &self.machines[member];
         let (_, path) = paths.iter().rfind(|(since, _)| *since <= at).expect("the first path is there from the start");
-        let version = lock(disk).version(self.start + at);
         let read = || self.read(lock(disk).durable(version), path);
         self.logs.borrow_mut().entry((member, version)).or_insert_with(read).clone()
     }
@@ -71,6 +87,18 @@ impl Audit for Disks {
 
     fn values(&self, member: usize, at: Duration) -> Table {
         self.durable(member, at).1
+    }
+
+    fn has_flushed(&self, member: usize, time: Range<Duration>) -> bool {
+        !self.flushes(member, time).is_empty()
+    }
+
+    fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, likely: Duration) -> bool {
+        let mut flushes = self.flushes(member, time);
+        // Reading a disk is slow, so the versions that were read already come first.
+        let is_unread = |version: usize| !self.logs.borrow().contains_key(&(member, version));
+        flushes.sort_by_cached_key(|(at, version)| (is_unread(*version), *at < likely, at.abs_diff(likely)));
+        flushes.into_iter().any(|(at, version)| self.read_version(member, at, version).0.contains(id))
     }
 
     fn backup(&self, member: usize, at: Duration) -> Contents {

@@ -11,7 +11,7 @@ use dtt_core::{AccessList, EndpointId, ErrorKind, KeptHistory, MessageId, Ticket
 
 pub(crate) use crate::outcome::Outcome;
 use crate::{
-    machine::{Lookup, Traffic},
+    machine::{Contact, Failure, Lookup, Traffic},
     scenario::{Invitation, Plan, Scenario},
     values::ValueTrace,
 };
@@ -19,8 +19,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     pub(crate) published: BTreeMap<MessageId, Published>,
-    /// The author and the content of each call of `post` that has not succeeded. Its message may have left all the same.
-    pub(crate) attempts: Vec<(EndpointId, blake3::Hash)>,
+    pub(crate) attempts: Vec<Attempt>,
     pub(crate) operations: Vec<Operation>,
     /// Whether all faults have ended.
     pub(crate) is_healed: bool,
@@ -31,6 +30,8 @@ pub(crate) struct Trace {
     /// Who reached whom, twice a second, and less often in long pauses.
     pub(crate) samples: Vec<Sample>,
     pub(crate) lookups: Vec<Lookup>,
+    pub(crate) contacts: Vec<Contact>,
+    pub(crate) failures: Vec<Failure>,
     pub(crate) incidents: Vec<Incident>,
     /// Each rebuild of a log, with the member and the time.
     pub(crate) rebuilds: Vec<(usize, Duration)>,
@@ -41,6 +42,15 @@ pub(crate) struct Trace {
     pub(crate) values: ValueTrace,
     /// What went wrong beside the messages.
     pub(crate) errors: Vec<String>,
+}
+
+/// A call of `post` that has not succeeded. Its message may have left all the same.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub(crate) author: EndpointId,
+    pub(crate) began: Duration,
+    pub(crate) size: usize,
+    pub(crate) hash: blake3::Hash,
 }
 
 /// Something has happened to a member's files that may have lost what they held.
@@ -99,6 +109,11 @@ impl Harm {
 
     pub(crate) fn is_to_side_file(self) -> bool {
         matches!(self, Self::SideFileGone | Self::SideFileDamaged | Self::SideFileShortened)
+    }
+
+    /// Whether the log's path no longer leads to the log that was there.
+    pub(crate) fn takes_log_away(self) -> bool {
+        matches!(self, Self::Replaced | Self::Overwritten)
     }
 
     /// Whether it concerns the log's file as a whole.
@@ -310,6 +325,10 @@ pub(crate) struct Sample {
     pub(crate) components: BTreeMap<usize, usize>,
     /// Whether the network has a partition. NATs are one while neighbors have no reachable member among them.
     pub(crate) is_cut: bool,
+    /// The members that a partition separates from the first one.
+    pub(crate) cut_off: BTreeSet<usize>,
+    /// The processes that are stopped, as by SIGSTOP.
+    pub(crate) stopped: BTreeSet<usize>,
     /// The pairs of those processes that are neighbors, the lower one first.
     pub(crate) neighbors: BTreeSet<(usize, usize)>,
     /// The pairs of a paused process and a neighbor that has no fault.
@@ -321,6 +340,12 @@ pub(crate) struct Sample {
     /// Whether a living process has a fault, or is closing. Jobs do not count.
     pub(crate) has_fault: bool,
     pub(crate) traffic: Traffic,
+}
+
+impl Sample {
+    pub(crate) fn are_neighbors(&self, one: usize, other: usize) -> bool {
+        self.neighbors.contains(&(one.min(other), one.max(other)))
+    }
 }
 
 impl Trace {
@@ -342,21 +367,29 @@ impl Trace {
     }
 
     pub(crate) fn were_neighbors(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
-        let (pair, samples) = ((one.min(other), one.max(other)), self.during(time.clone()));
-        samples.iter().all(|sample| sample.neighbors.contains(&pair)) && !self.lost_neighbor(one, other, time)
+        self.during(time).iter().all(|sample| sample.are_neighbors(one, other))
     }
 
     /// The same, but the first one may have been paused.
     pub(crate) fn had_neighbor(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
-        let (pair, samples) = ((one.min(other), one.max(other)), self.during(time.clone()));
-        samples.iter().all(|it| it.neighbors.contains(&pair) || it.paused_neighbors.contains(&(one, other)))
-            && !self.lost_neighbor(one, other, time)
+        self.during(time).iter().all(|it| it.are_neighbors(one, other) || it.paused_neighbors.contains(&(one, other)))
     }
 
-    /// Whether the first process got a `NeighborDown` for the other one in this time. The end counts, since the loss may end a call.
-    fn lost_neighbor(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
+    /// Whether the first process got a `NeighborDown` for the other one in this time, or at its end.
+    pub(crate) fn lost_neighbor(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
         let mut downs = self.processes[one].neighbor_downs.iter();
         downs.any(|(at, peer)| (time.start..=time.end).contains(at) && self.processes[other].id == Some(*peer))
+    }
+
+    /// The members that have failed to reach a process in this time.
+    pub(crate) fn failed_to_reach(&self, process: usize, time: Range<Duration>) -> impl Iterator<Item = usize> {
+        let failures = self.failures.iter().filter(move |it| self.processes[process].id == Some(it.peer));
+        failures.filter(move |it| it.time.start <= time.end && time.start <= it.time.end).map(|it| it.machine)
+    }
+
+    /// The samples up to this time.
+    pub(crate) fn until(&self, at: Duration) -> &[Sample] {
+        &self.samples[..self.samples.partition_point(|sample| sample.at <= at)]
     }
 
     /// Whether a process ran without a fault during all of this time.
@@ -425,6 +458,7 @@ impl Trace {
             }
         }
         lines.extend(self.incidents.iter().map(|incident| (incident.at, format!("{incident:?}"))));
+        lines.extend(self.failures.iter().map(|failure| (failure.time.start, format!("{failure:?}"))));
         lines.extend(self.removal.iter().map(|removal| (removal.began, format!("{removal:?}"))));
         lines.extend(self.calls.iter().map(|call| (call.began, format!("{call:?}"))));
         lines.extend(self.operations.iter().map(|operation| (operation.time.end, format!("{operation:?}"))));

@@ -5,14 +5,11 @@ use std::{collections::BTreeSet, time::Duration};
 use dtt_core::{DeliveryConfig, EndpointId, MessageId};
 
 use super::{
-    model::{Model, REACHABLE, before, ids},
+    model::{INTRODUCTION, MOMENT, Model, REACHABLE, before, ids},
     subscriber::Subscriber,
     violation,
 };
 use crate::{trace::Seen, world::CONVERGENCE};
-
-/// Two members have told each other whether they have a log after so long as neighbors.
-const INTRODUCTION: Duration = Duration::from_secs(3);
 
 pub(super) fn check_event(model: &Model<'_>, subscriber: &Subscriber, at: Duration, seen: &Seen) -> Option<String> {
     match seen {
@@ -35,7 +32,7 @@ pub(super) fn check_event(model: &Model<'_>, subscriber: &Subscriber, at: Durati
 }
 
 fn has_unknown_messages(model: &Model<'_>, author: EndpointId) -> bool {
-    model.trace.attempts.iter().any(|(it, _)| *it == author)
+    model.trace.attempts.iter().any(|it| it.author == author)
         || model.trace.processes.iter().any(|it| it.is_unsigned && it.id == Some(author))
 }
 
@@ -78,10 +75,9 @@ fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option
         let is_alone = own.neighbor_ups.iter().all(|up| *up > at);
         return is_alone.then(|| "guarantee 7: the history ends while the node is alone".to_owned());
     };
-    if subscriber.lagged >= Some(own.started) {
-        return None;
-    }
-    let reached = reached_neighbor(model, process, at);
+    // `Lagged` stands for the messages of a keeper that has left, but not for those of a member that has stayed.
+    let has_lagged = subscriber.lagged.last() >= Some(&own.started);
+    let reached = reached_neighbor(model, process, at).filter(|(_, until)| *until == at || !has_lagged);
     let keepers = model.reachable_keepers(process, own.started..at);
     let is_owed = |id: &MessageId| {
         let is_held = reached.is_some_and(|(neighbor, until)| model.holds(neighbor, id, joined..until))
@@ -92,7 +88,8 @@ fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option
             || model.is_in_history(process, id)
                 && own.id != Some(id.author)
                 && !model.may_have_trimmed(own.member, id, at);
-        trace.published[id].at + REACHABLE < joined && is_held && is_for_reader
+        let is_reported = || has_lagged && subscriber.has_lagged_for(model, id);
+        trace.published[id].at < own.started && is_held && is_for_reader && !is_reported()
     };
     let lacking = trace.published.keys().find(|id| !subscriber.accounts_for(id) && is_owed(id))?;
     violation(7, lacking, "is missing at the end of the history")
@@ -106,13 +103,7 @@ fn reached_neighbor(model: &Model<'_>, process: usize, at: Duration) -> Option<(
     // The sample before the join does not show them as neighbors yet.
     let delay = model.scenario.delay + model.scenario.remote_site.1;
     let since = trace.samples.iter().find(|sample| sample.at > joined + 3 * delay)?.at;
-    let stayed = |until: Duration| {
-        trace.were_neighbors(
-            process,
-            neighbor,
-            since + Duration::from_nanos(1)..until.max(since + Duration::from_nanos(1)),
-        )
-    };
+    let stayed = |until: Duration| model.stays_source(process, neighbor, since + MOMENT..until.max(since + MOMENT));
     if stayed(at) {
         return Some((neighbor, at));
     }
@@ -139,7 +130,8 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
         let (first, last) = (subscriber.numbers(id).next(), subscriber.numbers(id).next_back());
         let has_begun = first.is_some_and(|first| first < id.number) || subscriber.has_cursor;
         let is_decided = has_converged || !subscriber.has_cursor && !model.is_unordered(process);
-        if has_begun && last > Some(id.number) && is_decided {
+        let is_silent = || !subscriber.has_lagged_for_lost(model, id);
+        if has_begun && last > Some(id.number) && is_decided && is_silent() {
             return violation(3, id, "was skipped in silence");
         }
         if kept.contains(id) {
@@ -154,6 +146,7 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
         }
         let mut neighbors = trace.living(time.clone()).filter(|it| trace.were_neighbors(process, *it, time.clone()));
         if is_after_start(model, subscriber, id)
+            && is_silent()
             && let Some(neighbor) = neighbors.find(|it| model.knows(*it, id, time.start))
         {
             return violation(3, id, &format!("is lost in silence, although process {neighbor} knows of it"));
@@ -163,13 +156,9 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
     (subscriber.has_cursor && has_converged && !has_ended).then(|| "guarantee 7: the history never ends".to_owned())
 }
 
-/// What the keepers without limits have at the end.
+/// What the keepers have at the end.
 fn kept_to_the_end(model: &Model<'_>) -> BTreeSet<MessageId> {
-    let is_ample = |who: usize| {
-        let member = &model.scenario.members[who];
-        member.is_keeper() && member.log.is_some_and(|log| log.is_ample())
-    };
-    let keepers = model.trace.processes.iter().filter(|it| is_ample(it.member));
+    let keepers = model.trace.processes.iter().filter(|it| model.scenario.members[it.member].is_keeper());
     ids(keepers.flat_map(|it| &it.last).flat_map(|it| &it.stored)).collect()
 }
 

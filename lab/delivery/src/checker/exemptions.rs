@@ -5,22 +5,26 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 use dtt_core::{DeliveryConfig, MessageId};
 
 use super::{
-    model::{Model, OVERHEAD, REACHABLE, before, ids},
+    model::{MOMENT, Model, REACHABLE, before, ids},
     subscriber::Subscriber,
 };
 use crate::{
     program::STATE_DIR,
     scenario::{Feature, Step},
-    trace::{Harm, Sample, Seen},
+    trace::{Harm, Incident, Sample, Seen},
     values::{Occasion, Stamp},
 };
 
 /// A connection to a peer that is gone lasts at most this long, and so does a packet on its way.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
 /// The default.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const NOTICING: Duration = Duration::from_secs(30);
 const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
+/// replication.md: a message may have been forgotten "If marks date it at most 60 s after the horizon".
+const AGE_TOLERANCE: Duration = Duration::from_secs(60);
+/// guarantees.md: "A keeper that is no neighbor counts as connected for 1 s after it answers the call."
+const ANSWER_LIFETIME: Duration = Duration::from_secs(1);
 /// Entries of the directory, and how many of them may be alive before an unlisted keeper stays unlisted.
 const KEEPERS: usize = 8;
 const FEW_KEEPERS: usize = 4;
@@ -94,16 +98,37 @@ impl Model<'_> {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SlowDisk(who, true) if *who == member))
     }
 
-    /// Whether a log may confirm what its damaged files lack. guarantees.md lists damage "After a kill", when the files are read,
-    /// and says: "A running node also does not notice that its log was overwritten with a copy that is so recent that the file's header
-    /// has not changed since."
-    pub(super) fn may_overlook_damage(&self, process: usize, at: Duration) -> bool {
+    /// The times at which the disk may show what a process confirms at `at`. files.md: "A node detects damage only in what it reads, and
+    /// confirms a lost message until then." So the message was there before the damage.
+    pub(super) fn times_of_evidence(&self, process: usize, at: Duration) -> Vec<Duration> {
         let own = &self.trace.processes[process];
-        self.trace.harms(own.member).any(|it| match it.harm {
-            Harm::Entry | Harm::Structure | Harm::Page => it.at <= at && !self.is_repaired(own.member, own.started..at),
-            Harm::SideFileDamaged | Harm::SideFileShortened => it.process == Some(process) && it.at <= at,
-            Harm::Replaced | Harm::Overwritten | Harm::SideFileGone | Harm::State | Harm::List => false,
-        })
+        let may_be_unnoticed = |it: &&Incident| {
+            let is_inside = matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page);
+            it.process == Some(process) || is_inside && !self.is_repaired(own.member, own.started..at)
+        };
+        let incidents = self.trace.harms(own.member).filter(|it| it.at <= at).filter(may_be_unnoticed);
+        [at].into_iter().chain(incidents.map(|it| it.at.saturating_sub(MOMENT))).collect()
+    }
+
+    /// Whether a process has flushed in this time to a file that was damaged while it was open, where no other process may find the data.
+    /// guarantees.md lists damage to side files "After a kill", when they are read, and says: "A running node also does not notice that its
+    /// log was overwritten with a copy that is so recent that the file's header has not changed since."
+    pub(super) fn has_flushed_behind_damage(&self, process: usize, time: Range<Duration>) -> bool {
+        let member = self.trace.processes[process].member;
+        let hides_later_data = |it: &&Incident| match it.harm {
+            Harm::Structure | Harm::Page => !self.is_repaired(member, time.clone()),
+            Harm::SideFileDamaged | Harm::SideFileShortened => true,
+            _ => false,
+        };
+        let mut incidents = self.trace.harms(member).filter(|it| it.process == Some(process)).filter(hides_later_data);
+        incidents.any(|it| self.disks.has_flushed(member, time.start.max(it.at)..time.end))
+    }
+
+    /// Whether a process has had the time to notice that its log was "deleted, moved or overwritten", and to tell its neighbor.
+    pub(super) fn has_withdrawn_all(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
+        let mut incidents = self.trace.incidents.iter().filter(|it| it.process == Some(keeper));
+        incidents.any(|it| it.harm.takes_log_away() && it.at + NOTICING + REACHABLE <= at)
+            && self.has_withdrawn(keeper, neighbor, at)
     }
 
     /// Whether a member's log was rebuilt before this time, and has not been harmed since.
@@ -123,7 +148,7 @@ impl Model<'_> {
 
     /// guarantees.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise
     /// within 30 s. It then withdraws its confirmations".
-    pub(super) fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
+    fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let samples = self.trace.during(before(at, NOTICING + REACHABLE));
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
     }
@@ -167,22 +192,34 @@ impl Model<'_> {
         self.incidents_until_open(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
     }
 
-    /// guarantees.md: `log.size` "counts each message with 128 bytes of overhead". guarantees.md: `log.keep` "counts from when this node
-    /// stored the message".
+    /// `trimming.rs` has the rules.
     pub(super) fn may_have_trimmed(&self, member: usize, id: &MessageId, at: Duration) -> bool {
-        let Some(log) = self.scenario.members[member].log else { return false };
-        let so_far = self.trace.published.iter().filter(|(id, it)| it.began <= at && self.fits(member, id));
-        let may_be_full = |size| {
-            let has_unknown = !self.trace.attempts.is_empty() || self.scenario.members[member].begins_unsigned;
-            has_unknown || so_far.map(|(_, it)| it.size + OVERHEAD).sum::<usize>() > size
-        };
-        let may_be_old = |keep| self.trace.published[id].began + keep <= at;
-        log.size.is_some_and(may_be_full) || log.keep.is_some_and(may_be_old)
+        self.trimmable[member].get(id).is_some_and(|since| *since <= at)
     }
 
-    /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
-    pub(super) fn may_forget_sessions(&self) -> bool {
-        self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
+    /// Until when each index that knows a message has to remember its session. replication.md limits the "idle sessions in the index", and
+    /// no run reaches the limit for those that were "active in the last 30 minutes".
+    pub(super) fn remembered_until(&self, id: &MessageId) -> Duration {
+        let limit = self.scenario.limits.get("index_sessions");
+        let first_beyond = limit.and_then(|limit| self.trace.processes.get(*limit));
+        first_beyond.map_or(Duration::MAX, |process| process.started.max(self.old_from(id)))
+    }
+
+    /// From when on a message may look old enough to be forgotten. guarantees.md: a liar can "Misstate ages".
+    fn old_from(&self, id: &MessageId) -> Duration {
+        let began = self.trace.published[id].began;
+        if self.may_have_wrong_age(id) || !self.are_correct() {
+            began
+        } else {
+            began + MIN_FORGOTTEN_AGE - AGE_TOLERANCE
+        }
+    }
+
+    /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed", and if "A
+    /// member offers a message as old as the log's forgotten sessions".
+    fn may_have_forgotten_any(&self, at: Duration) -> bool {
+        self.trace.published.keys().any(|id| self.remembered_until(id) <= at)
+            || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
     }
 
     /// guarantees.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions".
@@ -202,20 +239,6 @@ impl Model<'_> {
         self.trace.published[id].began + MIN_FORGOTTEN_AGE <= at
             && self.may_have_trimmed(member, id, at)
             && self.may_forget_trimmed(member, at)
-    }
-
-    /// replication.md: "After a restart, a member does not look again for a session's last messages if its log has already reported them as
-    /// missing." A neighbor offers what it holds.
-    pub(super) fn may_await_offer(&self, subscriber: &Subscriber, id: &MessageId, time: Range<Duration>) -> bool {
-        let (trace, process) = (self.trace, subscriber.process);
-        let was_reported = |id: &MessageId| {
-            let earlier = self.processes_of(trace.processes[process].member).filter(|it| *it < process);
-            earlier.flat_map(|it| &trace.processes[it].cursor).any(|(_, seen)| seen.names(id))
-        };
-        let mut last_messages = trace.published.range(*id..MessageId::new(id.author, id.session, u64::MAX));
-        !subscriber.has_cursor
-            && last_messages.all(|(id, it)| it.began > time.start || was_reported(id))
-            && !self.sources(process, id, time.clone()).any(|it| trace.were_neighbors(process, it, time.clone()))
     }
 
     /// guarantees.md: "A paused node dials no keeper", so it cannot find out that a listed one is gone.
@@ -246,21 +269,35 @@ impl Model<'_> {
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let member = self.trace.processes[subscriber.process].member;
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(member, id, at);
-        self.may_lose_any(subscriber, at)
+        self.may_have_forgotten_any(at)
+            || self.reads_harmed_log(subscriber, at)
             || subscriber.has_cursor && self.trace.published.keys().any(is_trimmed)
             || self.may_end_partial_history(subscriber, at)
     }
 
-    /// Whether a `Lagged` at this time may stand for this message.
+    /// Whether a `Lagged` at this time may stand for a message although a reachable member holds it: the message itself was trimmed, lost
+    /// or forgotten. After an unknown cursor, by guarantees.md, the subscriber can "Expect the whole log again".
     pub(super) fn may_lag_for(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
-        let member = self.trace.processes[subscriber.process].member;
-        self.may_lose_any(subscriber, at) || subscriber.has_cursor && self.may_have_trimmed(member, id, at)
+        let processes = &self.trace.processes;
+        let member = processes[subscriber.process].member;
+        let may_have_lost = |it: &Incident| {
+            let is_other_file = it.harm.takes_log_away() && it.process != Some(subscriber.process);
+            let written_until = it.process.map_or(it.at, |process| processes[process].killed.unwrap_or(at));
+            it.at <= at && !is_other_file && self.trace.published[id].began <= written_until
+        };
+        subscriber.has_cursor && (self.may_have_trimmed(member, id, at) || self.losses(member).any(may_have_lost))
+            || self.old_from(id) <= at && self.may_have_forgotten_any(at)
     }
 
-    fn may_lose_any(&self, subscriber: &Subscriber, at: Duration) -> bool {
-        subscriber.has_cursor && !self.is_intact(self.trace.processes[subscriber.process].member)
-            || self.may_forget_sessions()
-            || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
+    /// The same for a message that nobody holds. guarantees.md: "one `Lagged` covers all sessions that were last active before the report,
+    /// even those forgotten later".
+    pub(super) fn may_lag_for_lost(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
+        let mut rest = self.trace.published.range(*id..MessageId::new(id.author, id.session, u64::MAX));
+        self.reads_harmed_log(subscriber, at) || rest.all(|(_, it)| it.began <= at) && self.may_have_forgotten_any(at)
+    }
+
+    fn reads_harmed_log(&self, subscriber: &Subscriber, at: Duration) -> bool {
+        subscriber.has_cursor && self.losses(self.trace.processes[subscriber.process].member).any(|it| it.at <= at)
     }
 
     /// The `Lagged` of a keeper that has left comes right before `HistoryEnd`.
@@ -272,12 +309,25 @@ impl Model<'_> {
         events.windows(2).any(is_last) && self.may_have_lost_keeper(subscriber.process, own.started..at)
     }
 
-    /// guarantees.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.
-    pub(super) fn may_seem_connected(&self, process: usize, other: usize, at: Duration) -> bool {
-        let Some(killed) = self.trace.processes[other].killed else { return true };
-        let started = self.trace.processes[process].started;
-        let has_noticed = self.trace.was_sound(process, before(at, IDLE_TIMEOUT)) && killed + IDLE_TIMEOUT < at;
-        killed >= started && !has_noticed
+    /// Whether a process had an open connection to another one at some point of this time. guarantees.md: "That many keepers are connected
+    /// now". The simulated network closes a connection that is silent for 15 s.
+    pub(super) fn may_seem_connected(&self, process: usize, other: usize, time: Range<Duration>) -> bool {
+        let trace = self.trace;
+        let (own, theirs) = (&trace.processes[process], &trace.processes[other]);
+        // A stopped process learns only afterward that a connection has ended.
+        let recently = time.start.saturating_sub(ANSWER_LIFETIME);
+        let stop = trace.until(recently).iter().rev().take_while(|it| it.stopped.contains(&process)).last();
+        let since = stop.map_or(recently, |sample| sample.at.saturating_sub(ANSWER_LIFETIME));
+        let both_lived = own.started.max(theirs.started)..=theirs.killed.unwrap_or(Duration::MAX).min(time.end);
+        let mut contacts = trace.contacts.iter().filter(|it| (it.machine, it.peer) == (own.member, theirs.member));
+        contacts.any(|it| both_lived.contains(&it.open.start) && since <= it.open.end)
+    }
+
+    /// guarantees.md: "An answer does not wait for a keeper that another member has already failed to reach".
+    pub(super) fn has_nobody_missed(&self, keeper: usize, at: Duration) -> bool {
+        let own = &self.trace.processes[keeper];
+        let since = own.joined.unwrap_or(own.started) + MOMENT;
+        self.trace.failed_to_reach(keeper, since..at).next().is_none()
     }
 
     /// replication.md: "The directory has the 8 advertisements with the highest versions", and a keeper advertises itself "if
@@ -369,18 +419,13 @@ impl<'a> Model<'a> {
         !self.member(process).only_publishes
     }
 
-    /// `values` "does not wait for a keeper that another member has already failed to reach". Behind NATs, any dial may fail.
-    pub(super) fn has_nobody_missed(&self, keeper: usize, caller: usize, time: Range<Duration>) -> bool {
-        let (trace, own) = (self.trace, &self.trace.processes[keeper]);
-        let Some(joined) = own.joined.filter(|joined| *joined + REACHABLE < time.start) else { return false };
-        trace.were_connected(caller, keeper, time.start.saturating_sub(REACHABLE)..time.end)
-            && self.is_undisturbed(joined..time.end)
-    }
-
-    /// Whether no dial to a living member had a reason to fail during this time.
-    pub(super) fn is_undisturbed(&self, time: Range<Duration>) -> bool {
-        let samples = self.trace.during(time);
-        self.scenario.nats.is_empty() && samples.iter().all(|it| !it.is_cut && !it.is_congested && !it.has_fault)
+    /// `values` "keeps waiting if the only keeper leaves before sending its table".
+    pub(super) fn may_await_keeper(&self, process: usize, time: Range<Duration>) -> bool {
+        let trace = self.trace;
+        let keepers = || (0..trace.processes.len()).filter(|it| *it != process && self.member(*it).is_keeper());
+        let has_left =
+            |it| self.may_seem_connected(process, it, time.clone()) && !trace.were_connected(process, it, time.clone());
+        keepers().any(has_left) && !keepers().any(|it| trace.were_neighbors(process, it, before(time.end, REACHABLE)))
     }
 
     /// Without room, "`sync` is false". It is true only if each of the node's "writes is confirmed", which takes a member that accepts

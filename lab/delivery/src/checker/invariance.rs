@@ -7,6 +7,7 @@ use dtt_core::MessageId;
 use super::{
     model::{Model, OVERHEAD, ids},
     subscriber::Subscriber,
+    trimming::HEADROOM,
     violation,
 };
 use crate::world::CONVERGENCE;
@@ -14,8 +15,6 @@ use crate::world::CONVERGENCE;
 /// The files of a log take at most so many times its size, and so many bytes more.
 const FILE_FACTOR: usize = 4;
 const FILE_BASE: usize = 4 << 20;
-/// A full log aims to free one part in this many.
-const HEADROOM: usize = 20;
 
 /// Holds a log at the end against what its reader has got from it.
 pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {

@@ -15,6 +15,7 @@ mod service;
 mod subscriber;
 #[cfg(test)]
 mod tests;
+mod trimming;
 mod truth;
 mod values;
 

@@ -18,13 +18,15 @@ pub(super) const INLINE: usize = 3935;
 pub(super) const OVERHEAD: usize = 400;
 /// A member counts as reachable if it has been connected for this long. It is more than `delivery.gap_wait`.
 pub(super) const REACHABLE: Duration = Duration::from_secs(8);
+/// Two members have told each other whether they have a log after so long as neighbors.
+pub(super) const INTRODUCTION: Duration = Duration::from_secs(3);
 /// A prompt reader sees within this time what its node has delivered or stored.
 const READING: Duration = Duration::from_millis(100);
 
 /// A fault may change a disk at the very time at which it kills a process. So much earlier, it has done neither.
 pub(super) const MOMENT: Duration = Duration::from_nanos(1);
 
-type Times = BTreeMap<MessageId, Duration>;
+pub(super) type Times = BTreeMap<MessageId, Duration>;
 
 pub(super) struct Model<'a> {
     pub(super) scenario: &'a Scenario,
@@ -34,6 +36,8 @@ pub(super) struct Model<'a> {
     pub(super) delivered: Vec<Times>,
     /// When a message was first known to be in each member's log.
     pub(super) stored: Vec<Times>,
+    /// From when on each member's log may have trimmed a message.
+    pub(super) trimmable: Vec<Times>,
     /// When each process must have held a message, as far as it ran.
     held: Vec<BTreeMap<MessageId, Range<Duration>>>,
 }
@@ -68,7 +72,8 @@ impl<'a> Model<'a> {
                 }
             }
         }
-        let mut model = Self { scenario, trace, disks, delivered, stored, held: Vec::new() };
+        let mut model = Self { scenario, trace, disks, delivered, stored, trimmable: Vec::new(), held: Vec::new() };
+        model.trimmable = (0..scenario.members.len()).map(|member| model.trimming_times(member)).collect();
         model.held = (0..trace.processes.len()).map(|process| model.holdings(process)).collect();
         model
     }
@@ -94,9 +99,20 @@ impl<'a> Model<'a> {
 
     /// Whether nothing that has happened to a member's files may have cost its log a message. A log that closes needs no side file.
     pub(super) fn is_intact(&self, member: usize) -> bool {
+        self.losses(member).next().is_none()
+    }
+
+    /// The incidents that may have cost a member's log a message, in their order.
+    pub(super) fn losses(&self, member: usize) -> impl Iterator<Item = &'a Incident> {
         let is_harmless =
             |it: &Incident| it.harm.is_to_side_file() && it.process.is_some_and(|it| self.has_closed_log(it));
-        self.trace.harms(member).all(is_harmless)
+        self.trace.harms(member).filter(move |it| !is_harmless(it))
+    }
+
+    /// Until when a member's log has to keep a message that it has got.
+    pub(super) fn kept_until(&self, member: usize, id: &MessageId) -> Duration {
+        let harmed = self.losses(member).next().map_or(Duration::MAX, |it| it.at);
+        self.trimmable[member].get(id).map_or(harmed, |trimmed| harmed.min(*trimmed))
     }
 
     /// What had happened to the files of a process when it started.
@@ -130,8 +146,7 @@ impl<'a> Model<'a> {
         let member = self.trace.processes[process].member;
         let mut held = match self.member(process).log {
             None => self.cached(process),
-            Some(_) if !self.keeps_all(member) => BTreeMap::new(),
-            Some(_) => self.stored[member].iter().map(|(id, at)| (*id, *at..Duration::MAX)).collect(),
+            Some(_) => self.stored[member].iter().map(|(id, at)| (*id, *at..self.kept_until(member, id))).collect(),
         };
         for (id, time) in &mut held {
             time.end = self.may_be_void(id).map_or(time.end, |since| since.min(time.end));
@@ -149,20 +164,16 @@ impl<'a> Model<'a> {
         all.sort();
         let until = |id: &MessageId| {
             let published = self.trace.published.get(id)?;
-            if !is_small
-                && !self.may_forget_sessions()
-                && published.size <= INLINE
-                && !self.trace.published.contains_key(&successor(id))
-            {
-                return Some(Duration::MAX);
-            }
+            let is_last = !self.trace.published.contains_key(&successor(id));
+            let kept_as_last = (is_last && !is_small && published.size <= INLINE).then(|| self.remembered_until(id));
             let mut bytes = 0;
             let mut later = all.iter().filter(|(.., got)| got.is_none_or(|got| *got >= published.began));
             let overflow = later.find(|(_, size, _)| {
                 bytes += size;
                 bytes > capacity
             });
-            Some(overflow.map_or(Duration::MAX, |(at, ..)| *at).min(published.began + config.log_age()))
+            let cached = overflow.map_or(Duration::MAX, |(at, ..)| *at).min(published.began + config.log_age());
+            kept_as_last.max(Some(cached))
         };
         delivered.iter().filter_map(|(id, at)| Some((*id, *at..until(id)?))).collect()
     }

@@ -17,7 +17,7 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     if published.is_some_and(|published| published.hash != *hash) {
         return violation(1, id, "has another content");
     }
-    if published.is_none() && !model.trace.attempts.contains(&(id.author, *hash)) {
+    if published.is_none() && !model.trace.attempts.iter().any(|it| it.author == id.author && it.hash == *hash) {
         return violation(1, id, "was never published");
     }
     if subscriber.got.contains_key(id) {

@@ -125,7 +125,6 @@ pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Op
         let owed = model.owed_live_since(process, id).filter(|_| !subscriber.has_cursor).unwrap_or_default();
         if came < published.at.max(owed) + PROGRESS
             || subscriber.has_lagged_for(model, id)
-            || model.may_await_offer(subscriber, id, before(came, PROGRESS))
             || model.source(process, id, before(came, PROGRESS)).is_none()
         {
             continue;

@@ -20,8 +20,8 @@ pub(super) struct Subscriber {
     /// What it had got when its log lost its index or a side file. These messages may come again, and need not.
     pub(super) repeatable: BTreeSet<MessageId>,
     gaps: Vec<(EndpointId, u64, Range<u64>, Duration)>,
-    /// When it was last told that it may have missed anything.
-    pub(super) lagged: Option<Duration>,
+    /// When it was told that it may have missed anything.
+    pub(super) lagged: Vec<Duration>,
     /// The last session of each author, and the process and time at which it began here.
     pub(super) sessions: BTreeMap<EndpointId, (u64, usize, Duration)>,
 }
@@ -50,9 +50,9 @@ impl Subscriber {
                 if !model.has_other_file(self.process) {
                     repeatable.extend(self.repeatable.iter().chain(self.got.keys()));
                 }
-                *self = Self { lagged: Some(at), repeatable, ..Self::new(self.process, true) };
+                *self = Self { lagged: vec![at], repeatable, ..Self::new(self.process, true) };
             }
-            Seen::Lagged | Seen::Overflow => self.lagged = Some(at),
+            Seen::Lagged | Seen::Overflow => self.lagged.push(at),
             Seen::HistoryEnd => {}
         }
     }
@@ -81,7 +81,12 @@ impl Subscriber {
 
     /// Whether a `Lagged` has reported the loss of a message. It covers only the losses that its possible causes explain.
     pub(super) fn has_lagged_for(&self, model: &Model<'_>, id: &MessageId) -> bool {
-        self.lagged.is_some_and(|at| at > model.trace.published[id].at && model.may_lag_for(self, id, at))
+        self.lagged.iter().any(|at| *at > model.trace.published[id].at && model.may_lag_for(self, id, *at))
+    }
+
+    /// The same for a message that nobody holds.
+    pub(super) fn has_lagged_for_lost(&self, model: &Model<'_>, id: &MessageId) -> bool {
+        self.lagged.iter().any(|at| *at > model.trace.published[id].at && model.may_lag_for_lost(self, id, *at))
     }
 
     fn told_at(&self, id: &MessageId) -> Option<Duration> {

@@ -1,11 +1,12 @@
 //! The checker fails traces that break a guarantee.
 
-use std::{collections::BTreeSet, rc::Rc, time::Duration};
+use std::{collections::BTreeSet, ops::Range, rc::Rc, time::Duration};
 
 use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey, Ticket};
 
 use crate::{
     disks::{Audit, Contents, Table},
+    machine::{Contact, Failure},
     scenario::{Conduct, Invitation, Log, Member, Scenario, Step},
     trace::{
         Answers, Harm, Incident, List, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen,
@@ -29,6 +30,11 @@ fn id(number: u64) -> MessageId {
 
 fn message(number: u64) -> Seen {
     Seen::Message { id: id(number), hash: blake3::hash(b""), late: false, from: key(0) }
+}
+
+/// A connection that stays open.
+pub(super) fn contact(machine: usize, peer: usize, opened: u64) -> Contact {
+    Contact { machine, peer, open: seconds(opened)..Duration::MAX }
 }
 
 /// Two members without logs are neighbors for 100 s. At 10 s, the first one publishes three messages.
@@ -58,6 +64,7 @@ impl Run {
             published: (0..3).map(|number| (id(number), published())).collect(),
             processes: vec![process(0), Process { plain, ..process(1) }],
             samples: (0..=100).map(sample).collect(),
+            contacts: vec![contact(0, 1, 0), contact(1, 0, 0)],
             settled: seconds(100),
             ..Trace::default()
         };
@@ -114,6 +121,15 @@ impl Audit for Run {
 
     fn values(&self, _: usize, _: Duration) -> Table {
         Table::default()
+    }
+
+    fn has_flushed(&self, member: usize, time: Range<Duration>) -> bool {
+        let mut flushes = self.1.processes[member].plain.iter().map(|(seen, _)| *seen + seconds(2));
+        flushes.any(|at| time.start < at && at <= time.end)
+    }
+
+    fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, _: Duration) -> bool {
+        self.log(member, time.end).contains(id)
     }
 
     fn backup(&self, member: usize, at: Duration) -> Contents {
@@ -260,6 +276,59 @@ fn a_store_counts_when_the_disk_has_it() {
     assert_eq!(violated(0, 13), ["guarantee 7"]);
     assert_eq!(violated(1, 13), ["guarantee 7"]);
     assert_eq!(violated(2, 14), ["guarantee 7"]);
+}
+
+#[test]
+fn a_full_or_damaged_log_confirms_only_what_it_has_written() {
+    for (end, expected) in [(14, &NONE[..]), (13, &["guarantee 7"])] {
+        let confirming = || Run::correct().with_keeper().calling(OperationKind::Confirm(id(2), 1), end, Outcome::Done);
+        assert_eq!(confirming().with_incident(5, Harm::Entry, None).violated(), expected);
+        let mut full = confirming();
+        full.0.members[1].log = Some(Log { size: Some(1), ..Log::default() });
+        assert_eq!(full.violated(), expected);
+    }
+}
+
+#[test]
+fn a_full_log_holds_its_newest_messages() {
+    let mut run = Run::correct();
+    run.1.published.values_mut().for_each(|it| it.size = 4000);
+    run.0.members[0].log = Some(Log { size: Some(13_000), ..Log::default() });
+    let model = super::model::Model::new(&run.0, &run.1, &run);
+    assert_eq!([0, 1, 2].map(|number| model.holds(0, &id(number), seconds(20)..seconds(30))), [false, true, true]);
+}
+
+#[test]
+fn a_keeper_counts_for_one_second_after_its_connection() {
+    let run = Run::correct().with(|trace| trace.contacts[0].open.end = seconds(20));
+    let model = super::model::Model::new(&run.0, &run.1, &run);
+    assert_eq!([21, 22].map(|at| model.may_seem_connected(0, 1, seconds(at)..seconds(at))), [true, false]);
+}
+
+#[test]
+fn only_a_failure_to_reach_the_keeper_itself_excuses_it() {
+    for (unreached, expected) in [(2, &[1][..]), (1, &[])] {
+        let mut run = Run::correct().with_keeper();
+        run.1.samples[5].has_fault = true;
+        run.1.failures.push(Failure { machine: 0, peer: key(unreached), time: seconds(5)..seconds(6) });
+        let model = super::model::Model::new(&run.0, &run.1, &run);
+        assert_eq!(model.reachable_keepers(0, seconds(30)..seconds(31)), expected);
+    }
+}
+
+#[test]
+fn a_silent_keeper_holds_up_a_call_that_began_before_its_eviction() {
+    for (evicted, expected) in [(33, &["guarantee 7"][..]), (30, &NONE)] {
+        let mut run = Run::correct().with_keeper();
+        for sample in &mut run.1.samples[30..40] {
+            sample.neighbors.clear();
+            sample.cut_off.insert(1);
+        }
+        run.1.processes[0].neighbor_downs.push((seconds(evicted), key(1)));
+        let time = seconds(31)..seconds(34);
+        run.1.operations.push(Operation { process: 0, kind: OperationKind::Sync, time, outcome: Outcome::Done });
+        assert_eq!(run.violated(), expected);
+    }
 }
 
 #[test]
@@ -457,6 +526,7 @@ fn sync_waits_for_a_keeper_to_take_earlier_messages_unless_its_file_is_gone() {
         run.1.processes[0].killed = Some(seconds(20));
         let recovered = Some((0..3).map(message).collect());
         run.1.processes.push(Process { id: Some(key(0)), started: seconds(30), recovered, ..Process::default() });
+        run.1.contacts.push(contact(0, 1, 30));
         for sample in &mut run.1.samples[30..] {
             sample.components = [(1, 1), (2, 1)].into();
             sample.neighbors = [(1, 2)].into();
@@ -556,8 +626,8 @@ fn no_damage_lets_a_log_exceed_its_limits() {
 }
 
 #[test]
-fn only_a_last_message_that_the_log_has_reported_may_wait_for_an_offer() {
-    let is_late = |reported: std::ops::Range<u64>, are_neighbors: bool| {
+fn a_message_that_the_log_has_reported_is_owed_after_a_restart() {
+    let is_late = |reported: Range<u64>, are_neighbors: bool| {
         let plain = vec![(seconds(51), message(0)), (seconds(90), message(1)), (seconds(90), message(2))];
         let restarted =
             Process { id: Some(key(1)), reads_live: true, joined: Some(seconds(51)), plain, ..Process::default() };
@@ -570,7 +640,7 @@ fn only_a_last_message_that_the_log_has_reported_may_wait_for_an_offer() {
         }
         super::check(&run.0, &run.1, &run).iter().any(|it| it.contains("does not come"))
     };
-    assert_eq!([is_late(1..3, false), is_late(1..3, true), is_late(1..2, false)], [false, true, true]);
+    assert_eq!([is_late(1..3, false), is_late(1..3, true), is_late(1..2, false)], [true; 3]);
 }
 
 #[test]

@@ -21,7 +21,8 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     for call in trace.operations.iter().filter(|_| model.are_correct()) {
         let found = match (call.kind, call.outcome) {
             (OperationKind::Confirm(id, stores), Outcome::Done) => false_confirmation(model, call, &id, stores),
-            (OperationKind::Sync, Outcome::Done) => false_sync(model, call),
+            (OperationKind::Sync, Outcome::Done) => unheard_keeper(model, call).or_else(|| false_sync(model, call)),
+            (OperationKind::Values, Outcome::Done) => unheard_keeper(model, call),
             (OperationKind::Sync, Outcome::Loss) => false_loss(model, call),
             _ => None,
         };
@@ -41,14 +42,29 @@ fn keepers(model: &Model<'_>, call: &Operation) -> Vec<usize> {
 fn has_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) -> bool {
     let process = &model.trace.processes[keeper];
     let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(MOMENT)));
-    // No log can prevent that somebody takes a file away after it has stored a message.
-    let incidents = model.trace.harms(process.member).filter(|it| it.process == Some(keeper) && it.at <= at);
-    let mut times = [at].into_iter().chain(incidents.map(|it| it.at.saturating_sub(MOMENT)));
-    model.trace.published[id].began <= at
-        && model.fits(process.member, id)
-        && (model.may_overlook_damage(keeper, at)
-            || model.may_have_trimmed(process.member, id, at)
-            || times.any(|at| model.disks.log(process.member, at).contains(id)))
+    let began = model.trace.published[id].began;
+    if began > at || !model.fits(process.member, id) {
+        return false;
+    }
+    let is_on_disk = |at| model.disks.log(process.member, at).contains(id);
+    model.times_of_evidence(keeper, at).into_iter().any(is_on_disk)
+        || model.has_flushed_behind_damage(keeper, began..at)
+        || model.may_have_trimmed(process.member, id, at) && was_ever_stored(model, keeper, id, at)
+}
+
+/// guarantees.md: "A keeper trims confirmed messages too, and goes on confirming them". So an earlier state of its disk has the message.
+fn was_ever_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) -> bool {
+    let member = model.trace.processes[keeper].member;
+    let began = model.trace.published[id].began;
+    let deliveries = model.processes_of(member).filter_map(|it| model.delivered[it].get(id));
+    let likely = deliveries.chain(model.stored[member].get(id)).min().unwrap_or(&began);
+    model.disks.ever_had(member, id, began..at, *likely)
+}
+
+/// Whether a log lacks a message for which it has room. replication.md: it declines those that are "older than everything in a full log".
+fn should_have_stored(model: &Model<'_>, process: usize, id: &MessageId, at: Duration) -> bool {
+    let member = model.trace.processes[process].member;
+    model.fits(member, id) && !model.may_have_trimmed(member, id, at) && !has_stored(model, process, id, at)
 }
 
 fn false_confirmation(model: &Model<'_>, call: &Operation, id: &MessageId, stores: usize) -> Option<String> {
@@ -57,12 +73,11 @@ fn false_confirmation(model: &Model<'_>, call: &Operation, id: &MessageId, store
     let mut counted = BTreeSet::new();
     let counts = |keeper: &&usize| {
         let member = trace.processes[**keeper].member;
-        let has_lost_file =
-            model.has_withdrawn(**keeper, call.process, end) && !model.may_overlook_damage(**keeper, end);
+        let has_lost_file = model.has_withdrawn_all(**keeper, call.process, end);
         let has_rebuilt =
             model.has_withdrawn_lost(**keeper, call.process, end) && !model.may_have_trimmed(member, id, end);
         let has_withdrawn = (has_lost_file || has_rebuilt) && !model.disks.log(member, end).contains(id);
-        model.may_seem_connected(call.process, **keeper, end) && !has_withdrawn
+        model.may_seem_connected(call.process, **keeper, end..end) && !has_withdrawn
     };
     for keeper in keepers.iter().filter(counts).filter(has_stored) {
         counted.insert(trace.processes[*keeper].id);
@@ -111,10 +126,16 @@ fn would_take(model: &Model<'_>, call: &Operation, keeper: usize, id: &MessageId
             && samples.iter().all(|sample| !sample.has_fault && !sample.is_cut && !sample.is_congested)
             && samples.iter().flat_map(|sample| sample.components.keys()).all(is_steady)
     };
-    model.keeps_all(member)
+    call.time.end < model.kept_until(member, id)
         && model.stored[member].contains_key(id)
         && (trace.were_neighbors(call.process, keeper, time.clone()) && !trace.was_congested(time.clone())
             || is_findable())
+}
+
+/// guarantees.md: `sync` is false if "the only keeper went away before it had said what it holds", and `values` keeps waiting.
+fn unheard_keeper(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let keeper = model.silent_keeper(call.process, call.time.clone())?;
+    Some(format!("guarantee 7: a catch-up succeeds without its only keeper, process {keeper}"))
 }
 
 fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
@@ -150,7 +171,7 @@ fn unanswered<'a>(model: &'a Model<'a>, call: &'a Operation) -> impl Iterator<It
 /// `sync` waits until one reachable keeper has this key's messages of earlier processes, whoever has confirmed them before.
 fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
     let (trace, end) = (model.trace, call.time.end);
-    let is_near = |it: &usize| model.may_seem_connected(call.process, *it, end);
+    let is_near = |it: &usize| model.may_seem_connected(call.process, *it, call.time.clone());
     // guarantees.md: after the loss of its log's file, "the node stores and confirms no messages".
     let has_file = |it: &usize| !trace.is_detached(*it, end);
     let keepers: Vec<usize> = keepers(model, call).into_iter().filter(is_near).filter(has_file).collect();
@@ -165,9 +186,8 @@ fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
     let is_earlier = |id: &&MessageId| caller.id == Some(id.author) && trace.published[*id].at <= caller.started;
     let mut lacking = None;
     for keeper in keepers {
-        let member = trace.processes[keeper].member;
         let mut own = model.own_messages(call.process, call.time.start).filter(is_earlier);
-        lacking = Some(own.find(|id| model.fits(member, id) && !has_stored(model, keeper, id, end))?);
+        lacking = Some(own.find(|id| should_have_stored(model, keeper, id, end))?);
     }
     violation(7, lacking?, "is in its author's log, and sync leaves the keepers without it")
 }
@@ -183,7 +203,7 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
         })
     };
     let lacks = |id: &MessageId| match model.member(*process).log {
-        Some(_) => !has_stored(model, *process, id, time.end),
+        Some(_) => should_have_stored(model, *process, id, time.end),
         None => {
             own.reads_live
                 && model.owed_live_since(*process, id).is_some_and(|since| since <= time.end)
@@ -192,7 +212,7 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
         }
     };
     let keepers = model.reachable_keepers(*process, time.clone());
-    let is_asked = |other: usize| trace.were_neighbors(*process, other, time.clone()) || keepers.contains(&other);
+    let is_asked = |other: usize| model.stays_source(*process, other, time.clone()) || keepers.contains(&other);
     // guarantees.md lets a report stand for a message. A node that its neighbors refuse, as for its clock, has only that.
     let is_excused = |id: &MessageId| was_reported(id) && !trace.was_sound(*process, time.clone());
     let was_obtainable = |id: &MessageId| {
@@ -208,7 +228,7 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[call.process]);
     let time = call.time.start.saturating_sub(REACHABLE)..call.time.end;
     let is_own_key = |key| model.processes_of(own.member).any(|it| trace.processes[it].id == Some(key));
-    let has_unknown = trace.attempts.iter().any(|(author, _)| is_own_key(*author));
+    let has_unknown = trace.attempts.iter().any(|it| is_own_key(it.author));
     // A disk that refuses the flush fails the call, too.
     let has_other_cause = |it: &Operation| {
         !trace.was_sound(it.process, it.time.clone())
@@ -229,7 +249,7 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
         keepers(model, call).into_iter().any(|keeper| {
             let member = trace.processes[keeper].member;
             trace.were_neighbors(call.process, keeper, time.clone())
-                && model.keeps_all(member)
+                && time.end < model.kept_until(member, id)
                 && model.stored[member].contains_key(id)
         })
     };

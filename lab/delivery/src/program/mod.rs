@@ -1,6 +1,7 @@
 //! The program that each process runs. It uses the public API alone.
 
 mod access;
+mod bugs;
 mod values;
 
 use std::{
@@ -26,10 +27,11 @@ use tokio::{
 
 pub(crate) use self::access::ACCESS_PATHS;
 use crate::{
+    bugs::Bug,
     machine::{Network, Process, Status, lock},
     scenario::{Invitation, Member, SMALL_CACHE, Which, WritePlan},
     service::{Order, Service},
-    trace::{self, Answers, Operation, OperationKind, Outcome, Published, Seen, Trace},
+    trace::{self, Answers, Attempt, Operation, OperationKind, Outcome, Published, Seen, Trace},
     values::Occasion,
 };
 
@@ -74,6 +76,7 @@ pub(crate) enum Command {
 pub(crate) struct Program {
     pub(crate) process: usize,
     pub(crate) member: Member,
+    pub(crate) bug: Option<Bug>,
     pub(crate) log_path: PathBuf,
     /// Whether it reads its log before it meets anybody.
     pub(crate) reads_recovered: bool,
@@ -218,7 +221,7 @@ impl Program {
         let Some(mut events) = events else { return };
         while let Some(event) = events.next().await {
             let (now, process) = (self.start.elapsed(), &mut lock(&self.trace).processes[self.process]);
-            process.plain.extend(self.seen(&event).map(|seen| (now, seen)));
+            process.plain.extend(self.seen(&event).map(|seen| (now, self.plant_in_live_event(seen))));
             match event {
                 Event::NeighborUp(peer) => {
                     process.neighbors.insert(peer);
@@ -233,6 +236,7 @@ impl Program {
     async fn read_log(&self, events: Option<Events>) {
         let Some(mut events) = events else { return };
         while let Some(event) = events.next().await {
+            self.plant_before_stored_event();
             let now = self.start.elapsed();
             lock(&self.trace).processes[self.process].cursor.extend(self.seen(&event).map(|seen| (now, seen)));
             if let Event::Received(message) = event {
@@ -273,8 +277,8 @@ impl Program {
                         Which::Any => self.any_message(),
                     };
                     if let Some(id) = message {
-                        let result = topic.confirm(id, stores, WAIT).await;
-                        self.note(OperationKind::Confirm(id, stores), began, Outcome::from(&result));
+                        let outcome = self.call_confirm(topic, id, stores).await;
+                        self.note(OperationKind::Confirm(id, stores), began, outcome);
                     }
                 }
                 Command::Sync => self.sync(node, topic).await,
@@ -331,7 +335,7 @@ impl Program {
 
     async fn sync(&self, node: &Node, topic: &Topic) {
         let (began, was_paused) = (self.start.elapsed(), node.is_paused());
-        let is_done = node.sync(WAIT).await.expect("the node is open");
+        let is_done = self.call_sync(node, topic).await;
         let outcome = match self.start.elapsed() - began {
             _ if is_done => Outcome::Done,
             took if took < WAIT => Outcome::Loss,
@@ -395,10 +399,10 @@ impl Program {
             return topic.post(content).await;
         }
         let began = self.start.elapsed();
-        lock(&self.trace).attempts.push((self.key.public(), hash));
+        lock(&self.trace).attempts.push(Attempt { author: self.key.public(), began, size, hash });
         let id = topic.post(content).await?;
         let (at, mut trace) = (self.start.elapsed(), lock(&self.trace));
-        trace.attempts.retain(|(_, attempt)| *attempt != hash);
+        trace.attempts.retain(|attempt| attempt.hash != hash);
         let published = Published { process: self.process, began, at, size, hash, flushed: false, may_be_lost: false };
         if trace.published.insert(id, published).is_some() {
             trace.errors.push(format!("two messages have the id {id:?}"));

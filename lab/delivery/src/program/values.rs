@@ -117,7 +117,7 @@ impl Program {
 
     pub(super) async fn read_values(&self, topic: &Topic) {
         let began = self.start.elapsed();
-        let result = topic.values("#", WAIT).await;
+        let result = self.call_values(topic).await;
         self.note(OperationKind::Values, began, Outcome::from(&result));
         if let Ok(table) = result {
             self.note_reading(topic, Occasion::Values(began), &table);

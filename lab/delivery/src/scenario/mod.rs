@@ -22,7 +22,7 @@ pub(crate) use self::{
     files::{FileFault, Move, Target},
     values::WritePlan,
 };
-use crate::machine::Nat;
+use crate::{bugs::Bug, machine::Nat};
 
 /// `delivery.log_size` of a member with a small cache.
 pub(crate) const SMALL_CACHE: usize = 8000;
@@ -48,6 +48,8 @@ pub(crate) struct Scenario {
     pub(crate) slow_link: Option<(BTreeSet<usize>, u32)>,
     /// The members at a remote site, and its distance from the others, one way.
     pub(crate) remote_site: (BTreeSet<usize>, Duration),
+    /// No seed draws one.
+    pub(crate) bug: Option<Bug>,
 }
 
 impl Scenario {

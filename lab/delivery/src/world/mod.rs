@@ -1,5 +1,6 @@
 //! Runs a scenario: its steps, then the end of all faults, then the time in which the members have to converge.
 
+mod bugs;
 mod ending;
 mod files;
 mod pages;
@@ -111,9 +112,14 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     for (pause, step) in &scenario.steps {
         world.wait(*pause).await;
         world.take(step);
+        world.plant_in_disks();
         world.sample();
     }
     world.converge().await;
+    // An owner that has lost its access list can publish only now.
+    if lock(&world.trace).published.is_empty() {
+        world.converge().await;
+    }
     if world.has_lost_an_author() || scenario.has(Feature::FaultyMember) {
         world.wait(AUTHOR_WAIT).await;
     }
@@ -129,6 +135,8 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     world.collect_answers().await;
     let mut trace = std::mem::take(&mut *lock(&world.trace));
     trace.reached = world.network.reached();
+    trace.contacts = world.network.contacts();
+    trace.failures = world.network.failures();
     trace.lookups = world.network.lookups();
     let machines = world.machines.iter().map(|machine| (machine.disk.clone(), machine.log_paths.clone())).collect();
     let disks = Disks::new(machines, world.ticket.clone(), world.network.start);

@@ -96,6 +96,7 @@ impl World<'_> {
         if is_faulty {
             process.set_tamper(Arc::new(Faulty::new(&self.ticket, &key, self.network.clone())));
         }
+        super::bugs::plant_in_process(self.scenario.bug, &member, &process);
         processes.push(trace::Process {
             reads_live: subscribes && member.log.is_none_or(|log| !log.small_queue),
             reads_log: subscribes && member.log.is_some(),
@@ -116,6 +117,7 @@ impl World<'_> {
             lists_members: self.scenario.has(Feature::Presence),
             uses_values: self.scenario.has(Feature::Values),
             grants,
+            bug: self.scenario.bug,
             list_source: machine.list_source.take(),
             member,
             key,

@@ -88,11 +88,16 @@ impl World<'_> {
         let is_reachable = |who: &usize| self.scenario.nats.get(*who).is_none_or(Option::is_none);
         let has_forwarder = members.values().flatten().any(is_reachable)
             && members.values().all(|component| component.len() == 1 || component.iter().any(is_reachable));
-        let is_cut = !has_forwarder || (0..self.machines.len()).any(|who| self.network.is_cut(0, who));
+        let cut_off: BTreeSet<usize> = (0..self.machines.len()).filter(|who| self.network.is_cut(0, *who)).collect();
+        let is_cut = !has_forwarder || !cut_off.is_empty();
+        let running = self.machines.iter().flat_map(|machine| &machine.running);
+        let stopped = running.filter(|it| it.process.status() == Status::Stopped).map(|it| it.number).collect();
         lock(&self.trace).samples.push(Sample {
             at: self.network.start.elapsed(),
             components,
             is_cut,
+            cut_off,
+            stopped,
             neighbors: pairs,
             is_congested: self.network.is_congested(),
             has_fault,

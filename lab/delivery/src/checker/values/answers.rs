@@ -100,7 +100,10 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
         }
         (OperationKind::Values, Outcome::Failed(error)) => {
             let is_wrong = match error {
-                ErrorKind::Timeout => !steady_neighbors(values, *process, time.end).is_empty(),
+                ErrorKind::Timeout => {
+                    !steady_neighbors(values, *process, time.end).is_empty()
+                        && !model.may_await_keeper(*process, time.clone())
+                }
                 ErrorKind::Refused => {
                     model.member(*process).values_size.is_none_or(|it| model.largest_table() <= 2 * it)
                 }
@@ -127,11 +130,9 @@ fn is_sound_keeper(values: &Values<'_>, process: usize) -> bool {
 fn has_stored(values: &Values<'_>, keeper: usize, write: usize, at: Duration) -> bool {
     let (model, process) = (values.model, &values.model.trace.processes[keeper]);
     let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(MOMENT)));
-    // No log can prevent that somebody takes a file away after it has stored a write.
-    let incidents = model.trace.harms(process.member).filter(|it| it.process == Some(keeper) && it.at <= at);
-    let mut times = [at].into_iter().chain(incidents.map(|it| it.at.saturating_sub(MOMENT)));
-    model.may_overlook_damage(keeper, at)
-        || times.any(|at| values.covers(&model.disks.values(process.member, at), write, at))
+    let is_on_disk = |at| values.covers(&model.disks.values(process.member, at), write, at);
+    model.times_of_evidence(keeper, at).into_iter().any(is_on_disk)
+        || model.has_flushed_behind_damage(keeper, values.writes[write].time.start..at)
 }
 
 fn false_confirmation(
@@ -149,7 +150,7 @@ fn false_confirmation(
     let others: Vec<usize> = trace.living(made..time.end).filter(is_other).collect();
     let keepers = others.iter().rev().copied().filter(|it| model.member(*it).is_keeper());
     let mut counted = BTreeSet::new();
-    for keeper in keepers.filter(|it| stores == 0 || model.may_seem_connected(process, *it, time.end)) {
+    for keeper in keepers.filter(|it| stores == 0 || model.may_seem_connected(process, *it, time.end..time.end)) {
         counted.extend(has_stored(values, keeper, write, time.end).then_some(trace.processes[keeper].id));
         if counted.len() >= stores.max(1) {
             return None;
@@ -200,7 +201,11 @@ fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
     };
     let time = began..reading.at;
     let keepers = model.reachable_keepers(process, time.clone());
-    let is_source = |it: &usize| trace.had_neighbor(process, *it, time.clone()) || keepers.contains(it);
+    let is_source = |it: &usize| {
+        trace.had_neighbor(process, *it, time.clone())
+            || model.stays_source(process, *it, time.clone())
+            || keepers.contains(it)
+    };
     let mut sources = trace.living(time.clone()).filter(is_source);
     let write = sources.find_map(|source| values.lacking((source, began), &reading.table, reading.at))?;
     Some(format!("values answers: {} is missing after a catch-up", values.name(write)))

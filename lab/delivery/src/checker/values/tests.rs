@@ -2,11 +2,12 @@
 
 use std::{ops::Range, rc::Rc, time::Duration};
 
-use dtt_core::{EndpointId, ErrorKind, KeptHistory, Role, SecretKey};
+use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, Role, SecretKey};
 
 use crate::{
-    checker::{cost, model::Model},
+    checker::{cost, model::Model, tests::contact},
     disks::{Audit, Contents, Table},
+    machine::Failure,
     scenario::{Log, Member, Scenario, Step},
     trace::{Operation, OperationKind, Outcome, Process, Removal, Report, Sample, Trace},
     values::{Change, KEYS, Occasion, Reading, Snapshot, Stamp, Write},
@@ -40,7 +41,8 @@ impl Run {
             ..Sample::default()
         };
         let (processes, samples) = (vec![process(0), process(1)], (0..=100).map(sample).collect());
-        let trace = Trace { processes, samples, settled: seconds(100), ..Trace::default() };
+        let contacts = vec![contact(0, 1, 0), contact(1, 0, 0)];
+        let trace = Trace { processes, samples, contacts, settled: seconds(100), ..Trace::default() };
         let member = Member { log: Some(Log::default()), ..Member::default() };
         Self { scenario: Scenario { members: vec![member; 2], ..Scenario::default() }, trace, stored: Vec::new() }
     }
@@ -145,6 +147,14 @@ impl Audit for Run {
     fn values(&self, member: usize, at: Duration) -> Table {
         let stored = self.stored.iter().rfind(|(holder, since, _)| *holder == member && *since <= at);
         Rc::new(self.table(stored.map(|(.., write)| *write)))
+    }
+
+    fn has_flushed(&self, _: usize, _: Range<Duration>) -> bool {
+        false
+    }
+
+    fn ever_had(&self, _: usize, _: &MessageId, _: Range<Duration>, _: Duration) -> bool {
+        false
     }
 
     fn backup(&self, _: usize, _: Duration) -> Contents {
@@ -349,20 +359,17 @@ fn a_catch_up_brings_what_the_neighbors_had() {
 
 /// replication.md: a catch-up ends when "One source has answered, and every other one has answered or failed."
 #[test]
-fn a_neighbor_that_is_lost_between_two_samples_is_no_source_of_a_catch_up() {
-    let losing = |millis, member| {
+fn an_evicted_neighbor_stays_a_source_until_a_dial_fails() {
+    let evicting = |millis| {
         let mut run = Run::new().write(0, 10, Some(b"a")).reads(1, 12, Occasion::Sync(seconds(11)), None);
-        run.trace.processes[1].neighbor_downs.push((Duration::from_millis(millis), key(member)));
+        run.trace.processes[1].neighbor_downs.push((Duration::from_millis(millis), key(0)));
+        run.trace.samples[12].neighbors.clear();
         run.sees(1, 13, 0)
     };
-    for run in [losing(11_500, 0), losing(12_000, 0)] {
-        assert_eq!(run.violated(), NONE);
-        assert!(!run.trace.were_neighbors(1, 0, seconds(11)..seconds(12)));
-    }
-    for run in [losing(10_999, 0), losing(12_001, 0), losing(11_500, 2)] {
-        assert_eq!(run.violated(), ["values answers"]);
-        assert!(run.trace.were_neighbors(1, 0, seconds(11)..seconds(12)));
-    }
+    assert_eq!(evicting(11_500).violated(), ["values answers"]);
+    assert_eq!(evicting(11_000).violated(), NONE);
+    let failure = Failure { machine: 1, peer: key(0), time: seconds(12)..seconds(12) };
+    assert_eq!(evicting(11_500).with(|run| run.trace.failures.push(failure)).violated(), NONE);
 }
 
 #[test]
