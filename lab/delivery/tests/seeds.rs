@@ -1,13 +1,34 @@
 //! A few seeds that every run of the tests checks. Each asserts what it is here for. Campaigns run new ones.
 #![cfg(target_os = "linux")]
 
-use std::process::Command;
+#[allow(dead_code, reason = "these tests only draw features")]
+#[path = "../src/scenario/features.rs"]
+mod features;
+
+use std::{collections::BTreeSet, process::Command};
+
+use features::Feature;
+
+/// Whether the seed passes, and its output.
+fn simulate(seed: u64, options: &[&str]) -> (bool, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dtt-lab-delivery"));
+    let output = command.arg(seed.to_string()).args(options).output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (output.status.success(), text)
+}
 
 fn run(seed: u64) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_dtt-lab-delivery")).arg(seed.to_string()).output().unwrap();
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "{text}repeat it: cargo run --package dtt-lab-delivery -- {seed} --trace");
+    let (passes, text) = simulate(seed, &[]);
+    assert!(passes, "{text}repeat it: cargo run --package dtt-lab-delivery -- {seed} --trace");
     text
+}
+
+/// With a bug of `src/bugs.rs`, each seed fails with this violation.
+fn assert_caught(seeds: &[u64], bug: &str, violation: &str) {
+    for seed in seeds {
+        let (passes, text) = simulate(*seed, &["--bug", bug]);
+        assert!(!passes && text.contains(violation), "{text}seed {seed} does not catch {bug}");
+    }
 }
 
 /// The seeds pass, and together they draw these features and reach these paths.
@@ -24,67 +45,96 @@ fn a_seed_gives_the_same_trace_again() {
 }
 
 #[test]
-fn the_answers_are_true_while_members_come_and_go() {
-    assert_cover(&[665, 6827], "Absence Outbox Replacement Confirm Sync SmallLog SmallQueue SlowReader SlowLink");
+fn each_feature_is_drawn_by_a_pinned_seed() {
+    let drawn: BTreeSet<Feature> = PINNED.concat().into_iter().flat_map(Feature::draw).collect();
+    let missing: Vec<Feature> = Feature::all().filter(|feature| !drawn.contains(feature)).collect();
+    assert_eq!(missing, []);
 }
 
-#[test]
-fn the_guarantees_hold_with_each_option() {
-    assert_cover(
-        &[9614, 1904, 2649],
-        "Managed Light Skip Unordered BatchSignatures History HistoryAge LargePayloads Pause Suspension WrongClock",
-    );
+/// Makes a test of each entry, and lists all seeds in `PINNED`.
+macro_rules! pin {
+    ($($name:ident: $seeds:expr, $expected:literal $(, $bug:ident => $violation:literal)*;)*) => {
+        const PINNED: &[&[u64]] = &[$(&$seeds),*];
+        $(
+            #[test]
+            fn $name() {
+                assert_cover(&$seeds, $expected);
+                $(assert_caught(&$seeds, stringify!($bug), $violation);)*
+            }
+        )*
+    };
 }
 
-#[test]
-fn the_guarantees_hold_after_crashes() {
-    assert_cover(&[823, 53], "Kill PowerLoss PowerCut Departure redo_replayed");
-}
+pin! {
+    the_answers_are_true_while_members_come_and_go: [665, 6827],
+        "Absence Outbox Replacement Confirm Sync SmallLog SmallQueue SlowReader SlowLink";
 
-#[test]
-fn the_guarantees_hold_when_single_files_are_harmed() {
-    assert_cover(&[8975, 19340], "FileDeletion FileDamage FileRenaming OlderFile log_replaced side_file_gone");
-}
+    the_guarantees_hold_with_each_option: [9614, 1904, 2649],
+        "Managed Light Skip Unordered BatchSignatures History HistoryAge LargePayloads Pause Suspension WrongClock";
 
-#[test]
-fn a_damaged_page_is_reported_and_a_log_without_its_list_serves_nobody() {
-    assert_cover(&[500146, 8400414], "PageDamage LostList page_damaged list_lost");
-}
+    the_guarantees_hold_after_crashes: [823, 53],
+        "Kill PowerLoss PowerCut Departure redo_replayed";
 
-#[test]
-fn a_moved_log_loses_no_message_and_no_removal() {
-    assert_cover(&[10510, 324], "MovedLog Backups Removal");
-}
+    the_guarantees_hold_when_single_files_are_harmed: [8975, 19340],
+        "FileDeletion FileDamage FileRenaming OlderFile log_replaced side_file_gone";
 
-#[test]
-fn a_log_that_is_copied_without_its_side_files_reports_the_loss() {
-    assert_cover(&[8500459], "MovedLog");
-}
+    a_damaged_page_is_reported_and_a_log_without_its_list_serves_nobody: [500146, 8400414],
+        "PageDamage LostList page_damaged list_lost";
 
-#[test]
-fn readers_are_told_before_a_log_without_its_index_repeats_messages() {
-    assert_cover(&[8600186], "PageDamage ShortKeep");
-}
+    a_moved_log_loses_no_message_and_no_removal: [10510, 324],
+        "MovedLog Backups Removal";
 
-#[test]
-fn a_log_that_has_lost_its_own_messages_reports_them_and_gets_their_receipts() {
-    assert_cover(&[9100181, 9100394], "FileRenaming MovedLog Sync");
-}
+    a_log_that_is_copied_without_its_side_files_reports_the_loss: [8500459],
+        "MovedLog";
 
-#[test]
-fn an_idle_topic_with_a_full_light_member_becomes_quiet() {
-    assert_cover(&[8500721], "Light Values");
-}
+    readers_are_told_before_a_log_without_its_index_repeats_messages: [8600186],
+        "PageDamage ShortKeep";
 
-#[test]
-fn requests_keep_their_guarantees_under_faults() {
-    assert_cover(&[4615, 310], "Requests RequestAny Nat Extension Restore");
-}
+    a_log_that_has_lost_its_own_messages_reports_them_and_gets_their_receipts: [9100181, 9100394],
+        "FileRenaming MovedLog Sync";
 
-#[test]
-fn nothing_that_a_faulty_member_forges_is_accepted() {
-    assert_cover(
-        &[4, 140, 145],
-        "forged_gossip forged_entry wrong_pushed_payload wrong_header false_have Values SmallTable forged_value false_claim_of_values",
-    );
+    an_idle_topic_with_a_full_light_member_becomes_quiet: [8500721],
+        "Light Values";
+
+    requests_keep_their_guarantees_under_faults: [4615, 310],
+        "Requests RequestAny Nat Extension Restore";
+
+    nothing_that_a_faulty_member_forges_is_accepted: [4, 140, 145],
+        "forged_gossip forged_entry wrong_pushed_payload wrong_header false_have Values SmallTable forged_value false_claim_of_values";
+
+    the_guarantees_hold_under_the_rare_workloads: [7286, 11344, 872, 5670, 2204],
+        "PassingLogs ManyTopics Flood Sensors Hours";
+
+    damage_excuses_only_what_was_written_before: [6164],
+        "FlippedBit",
+        DamagedLogSkipsFlush => "is confirmed, and 0 connected keepers";
+
+    a_full_log_has_to_write_what_it_confirms: [9014],
+        "SmallLog",
+        FullLogSkipsFlush => "is confirmed, and 0 connected keepers";
+
+    a_small_log_has_to_serve_what_it_keeps: [4775],
+        "SmallLog",
+        SmallLogServesNothing => "is missing at the end of the history";
+
+    no_answer_rests_on_a_lost_keeper: [4456],
+        "LostKeepers",
+        ConfirmCountsLostKeepers => "is confirmed, and 0 connected keepers",
+        SyncForgetsLostNeighbor => "succeeds without its only keeper";
+
+    a_newcomer_has_to_ask_a_keeper_that_nobody_has_missed: [495],
+        "Together",
+        SyncSkipsSearch => "is missing after sync";
+
+    an_eviction_excuses_no_answer: [10723],
+        "Jobs Values",
+        ValuesEvictsNeighbors => "is missing after a catch-up";
+
+    a_small_index_excuses_no_loss_of_a_recent_message: [1111],
+        "index_sessions",
+        LaggedReplacesMessage => "lagged without a cause";
+
+    a_history_has_to_be_whole_after_an_unknown_cursor: [9964],
+        "Restore",
+        LaggedEndsHistory => "is missing at the end of the history";
 }
