@@ -174,13 +174,39 @@ func (n *Node) Suspend() error {
 }
 
 // Sync sends what is pending and fetches what is missing, on all topics. It returns nil when that is done, the context's error if that
-// ends first, and [ErrTimeout] if [Node.Pause] or [Node.Suspend] ends it. It also returns [ErrTimeout], only once, if no reachable
-// member would take one of this node's messages. A topic without another member is never done.
+// ends first, and [ErrTimeout] if it cannot finish. A topic without another member is never done.
+//
+// A lost message is reported only once, so do not repeat the call until it returns nil. [Node.SyncReport] tells a loss from a
+// timeout.
 //
 // A paused or suspended node is active meanwhile, and is paused or suspended again before Sync returns. If the context ends, that
 // happens in the background: [Node.Suspend] waits for it.
 func (n *Node) Sync(ctx context.Context) error {
 	return n.handle.wait(ctx, func(n *C.dtt_node_t, err why) status { return C.dtt_node_sync(n, C.DTT_FOREVER, err) })
+}
+
+// SyncReport is the result of [Node.SyncReport].
+type SyncReport struct {
+	// Outcome says why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+	// "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+	Outcome string
+	// KeeperAnswered says that, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its
+	// messages.
+	KeeperAnswered bool
+}
+
+// SyncReport is like [Node.Sync], but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a
+// retry. Only one call reports "messages_lost".
+//
+// The error is nil whatever the outcome, which is "timed_out" at the context's deadline. A canceled context or a closed node is
+// an error.
+func (n *Node) SyncReport(ctx context.Context) (SyncReport, error) {
+	var outcome *C.char
+	var keeperAnswered C.bool
+	err := n.handle.waitWithLimit(ctx, func(n *C.dtt_node_t, limit C.uint64_t, err why) status {
+		return C.dtt_node_sync_report(n, limit, &outcome, &keeperAnswered, err)
+	})
+	return SyncReport{take(outcome), bool(keeperAnswered)}, err
 }
 
 // IsSuspended tells whether the node is suspended.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 	"unsafe"
 )
 
@@ -86,21 +85,9 @@ func (t *Topic) Joined(ctx context.Context) error {
 	})
 }
 
-// waitWithLimit makes a call that gets the context's deadline as its time limit.
+// waitWithLimit is the handle's, but a timeout is also a [context.DeadlineExceeded].
 func (t *Topic) waitWithLimit(ctx context.Context, call func(t *C.dtt_topic_t, limit C.uint64_t, err why) status) error {
-	limit := C.uint64_t(C.DTT_FOREVER)
-	canceled, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancel()
-	if deadline, is := ctx.Deadline(); is {
-		// The library watches the deadline, since it knows more then than the context does.
-		limit = C.uint64_t(max(0, time.Until(deadline).Milliseconds()+1))
-	}
-	defer context.AfterFunc(ctx, func() {
-		if errors.Is(ctx.Err(), context.Canceled) {
-			cancel()
-		}
-	})()
-	err := t.handle.wait(canceled, func(t *C.dtt_topic_t, err why) status { return call(t, limit, err) })
+	err := t.handle.waitWithLimit(ctx, call)
 	if errors.Is(err, ErrTimeout) {
 		return fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
 	}

@@ -1272,13 +1272,27 @@ dtt_status_t dtt_node_suspend(const dtt_node_t *node,
                               dtt_error_t **error);
 
 // Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. It also returns
-// DTT_TIMEOUT, early and only once, if no reachable member would take one of this node's messages. A topic without another
-// member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns. Any
-// thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
+// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
+//
+// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
+// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_node_sync(const dtt_node_t *node,
                            uint64_t timeout_ms,
                            dtt_error_t **error);
+
+// Like dtt_node_sync, but returns DTT_OK whatever the outcome, and writes its name to `outcome`: "complete", "timed_out",
+// "interrupted", "topic_closed", "keeper_lost", "table_full", "values_unconfirmed", "log_failed" or "messages_lost". Later
+// versions may have more names. Free the text with dtt_string_free. The outcomes "timed_out", "interrupted" and "keeper_lost"
+// are worth a retry. Only one call reports "messages_lost".
+//
+// `keeper_answered` says whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed
+// its messages. Any thread. DTT_OK, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_sync_report(const dtt_node_t *node,
+                                  uint64_t timeout_ms,
+                                  char **outcome,
+                                  bool *keeper_answered,
+                                  dtt_error_t **error);
 
 // Whether the node is suspended. False if the argument is not a node. Any thread.
 bool dtt_node_is_suspended(const dtt_node_t *node);

@@ -1408,6 +1408,15 @@ struct peer_path {
     std::chrono::microseconds round_trip{};
 };
 
+// The result of node::sync_report.
+struct sync_report {
+    // Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+    // "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+    std::string outcome;
+    // Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages.
+    bool keeper_answered = false;
+};
+
 // A node. When the object and the node's topics are destroyed, the node closes in the background. close() waits for
 // that.
 class node {
@@ -1452,11 +1461,20 @@ public:
     /// Until resume(), the node has no socket, sets no timer and locks no file. See dtt_node_suspend.
     void suspend() const { detail::call(dtt_node_suspend, handle_.get()); }
     /// Sends what is pending and fetches what is missing. Returns false if that is not done in time. See dtt_node_sync.
+    /// A lost message is reported only once, so do not repeat the call until it returns true. sync_report() tells a loss from a
+    /// timeout.
     bool sync(duration limit) const {
         detail::report err;
         dtt_status_t status = dtt_node_sync(handle_.get(), detail::ms(limit), err);
         if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);
         return status == DTT_OK;
+    }
+    /// Like sync(), but says why it ended. See dtt_node_sync_report.
+    dtt::sync_report sync_report(duration limit) const {
+        char *outcome = nullptr;
+        bool keeper_answered = false;
+        detail::call(dtt_node_sync_report, handle_.get(), detail::ms(limit), &outcome, &keeper_answered);
+        return {detail::text(outcome), keeper_answered};
     }
     void resume() const { detail::call(dtt_node_resume, handle_.get()); }
     bool is_paused() const noexcept { return dtt_node_is_paused(handle_.get()); }

@@ -32,8 +32,8 @@ export declare class Node {
   networkChanged(): Call<undefined>
   pause(): Call<undefined>
   suspend(): Call<undefined>
-  /** The result says whether it was done within so many milliseconds. */
-  sync(timeout: number): Call<boolean>
+  /** The timeout is in milliseconds. */
+  syncReport(timeout: number): Call<SyncReport>
   get isSuspended(): boolean
   resume(): Call<undefined>
   get isPaused(): boolean
@@ -406,6 +406,17 @@ export declare function startNode(options: Array<[string, OptionValue]>, key?: U
 
 /** Starts an embedded DHT with this many nodes, the first one at this port. */
 export declare function startTestnet(nodes: number, port?: number | undefined | null): Call<Testnet>
+
+/** The result of `Node.syncReport`. */
+export interface SyncReport {
+  /**
+   * Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+   * "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+   */
+  outcome: string
+  /** Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages. */
+  keeperAnswered: boolean
+}
 
 /** The options of a node on a testnet of this machine. */
 export declare function testnetOptions(bootstrap: Array<string>): Array<[string, OptionValue]>

@@ -24,6 +24,7 @@ export type {
   Removal,
   Slot,
   SlotRecord,
+  SyncReport,
   Value,
 } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';

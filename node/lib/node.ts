@@ -1,5 +1,5 @@
 import { checked, wellFormed } from './errors.js';
-import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation } from './native.js';
+import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation, type SyncReport } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
 import { atExit, fileURLToPath, isMainThread } from './platform.js';
 import type { CancelableRequest } from './requests.js';
@@ -163,12 +163,21 @@ export class Node {
 
   /**
    * Sends what is pending and fetches what is missing, on all topics. Resolves to true when that is done, and to false after `timeout`
-   * milliseconds, or when `pause` or `suspend` ends it. It also resolves to false, early and only once, if no reachable member would take
-   * one of this node's messages. A topic without another member is never done. A paused or suspended node is active
+   * milliseconds, or earlier if it cannot finish. A topic without another member is never done. A paused or suspended node is active
    * meanwhile, and is paused or suspended again before the promise resolves.
+   *
+   * A lost message is reported only once, so do not repeat the call until it is true. `syncReport` tells a loss from a timeout.
    */
   sync(options: Waiting & { timeout: number }): Promise<boolean> {
-    return call(() => this.#native.sync(options.timeout), options?.signal);
+    return this.syncReport(options).then((report) => report.outcome === 'complete');
+  }
+
+  /**
+   * Like `sync`, but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a retry. Only one
+   * call reports "messages_lost".
+   */
+  syncReport(options: Waiting & { timeout: number }): Promise<SyncReport> {
+    return call(() => this.#native.syncReport(options.timeout), options?.signal);
   }
 
   /** Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. */

@@ -31,6 +31,16 @@ pub struct PeerPath {
     pub round_trip: f64,
 }
 
+/// The result of `Node.syncReport`.
+#[napi(object)]
+pub struct SyncReport {
+    /// Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+    /// "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+    pub outcome: String,
+    /// Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages.
+    pub keeper_answered: bool,
+}
+
 /// How a topic is joined, beside its options.
 #[napi(object)]
 pub struct Joining {
@@ -149,11 +159,17 @@ impl Node {
         })
     }
 
-    /// The result says whether it was done within so many milliseconds.
+    /// The timeout is in milliseconds.
     #[napi]
-    pub fn sync(&self, timeout: f64) -> Result<Call<bool>> {
+    pub fn sync_report(&self, timeout: f64) -> Result<Call<SyncReport>> {
         let (node, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
-        Call::begin(async move { node.sync(limit).await })
+        Call::begin(async move {
+            let report = node.sync_report(limit).await?;
+            Ok::<_, Fault>(SyncReport {
+                outcome: report.outcome.name().to_owned(),
+                keeper_answered: report.keeper_answered,
+            })
+        })
     }
 
     #[napi(getter)]

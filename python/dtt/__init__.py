@@ -70,7 +70,7 @@ if TYPE_CHECKING:
     )
     from dtt._events import Event, Events, Subscription, Watch
     from dtt._members import Member, MemberChanged, MemberJoined, MemberLeft
-    from dtt._node import Node
+    from dtt._node import Node, SyncReport
     from dtt._options import (
         AddressHints,
         AddressLookups,
@@ -175,6 +175,7 @@ __all__ = [
     "StateChanged",
     "StorageError",
     "Subscription",
+    "SyncReport",
     "Testnet",
     "Ticket",
     "TimeoutConfig",
@@ -203,7 +204,7 @@ _NAMES = {
     "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LogLockedError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnconfirmedError UnsupportedError",  # noqa: E501
     "dtt._events": "Event Events Subscription Watch",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
-    "dtt._node": "Node",
+    "dtt._node": "Node SyncReport",
     "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays SlowMembers TimeoutConfig TopicConfig ValuesConfig",  # noqa: E501
     "dtt._peek": "Slot SlotRecord SlotValue peek",
     "dtt._requests": "MemberResponse Request RequestHandler",

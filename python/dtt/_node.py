@@ -6,6 +6,7 @@ import contextlib
 import threading
 import warnings
 import weakref
+from dataclasses import dataclass
 from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
@@ -23,6 +24,19 @@ from dtt._topic import Arguments, Joining, JoinOptions, Topic
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+
+@dataclass(frozen=True)
+class SyncReport:
+    """The result of :meth:`Node.sync_report`."""
+
+    outcome: str
+    """Why the call ended: ``"complete"``, ``"timed_out"``, ``"interrupted"``, ``"topic_closed"``, ``"keeper_lost"``,
+    ``"table_full"``, ``"values_unconfirmed"``, ``"log_failed"`` or ``"messages_lost"``. Later versions may have more
+    names."""
+    keeper_answered: bool
+    """Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its
+    messages."""
 
 
 class BaseNode:
@@ -265,11 +279,18 @@ class Node(BaseNode):
 
     async def sync(self, timeout: Duration) -> bool:
         """Sends what is pending and fetches what is missing, on all topics. Returns True when that is done, and False
-        after ``timeout`` (seconds or a timedelta), or when :meth:`pause` or :meth:`suspend` ends it. It also returns
-        False, early and only once, if no reachable member would take one of this node's messages. A topic without
-        another member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again
-        before the call returns."""
-        return await _wait.result(self._running().sync(seconds("timeout", timeout)))
+        after ``timeout`` (seconds or a timedelta), or earlier if it cannot finish. A topic without another member is
+        never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call
+        returns.
+
+        A lost message is reported only once, so do not repeat the call until it returns True. :meth:`sync_report` tells
+        a loss from a timeout."""
+        return (await self.sync_report(timeout)).outcome == "complete"
+
+    async def sync_report(self, timeout: Duration) -> SyncReport:
+        """Like :meth:`sync`, but says why it ended. The outcomes ``"timed_out"``, ``"interrupted"`` and
+        ``"keeper_lost"`` are worth a retry. Only one call reports ``"messages_lost"``."""
+        return SyncReport(*await _wait.result(self._running().sync_report(seconds("timeout", timeout))))
 
     async def resume(self) -> None:
         """Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again."""

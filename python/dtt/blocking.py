@@ -25,7 +25,7 @@ from dtt._checks import Bytes, Content, Duration, count, path_of, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
 from dtt._members import Member, id_of
-from dtt._node import BaseNode
+from dtt._node import BaseNode, SyncReport
 from dtt._requests import MemberResponse
 from dtt._stats import DhtHealth, NodeStats
 from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, message_id, parts, read_limit, write_limits
@@ -289,10 +289,18 @@ class Node(BaseNode):
 
     def sync(self, timeout: Duration) -> bool:
         """Sends what is pending and fetches what is missing, on all topics. Returns True when that is done, and False
-        after ``timeout`` (seconds or a timedelta), or when :meth:`pause` or :meth:`suspend` ends it. A topic without
-        another member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again
-        before the call returns."""
-        return _wait.block(self._running().sync(seconds("timeout", timeout)))
+        after ``timeout`` (seconds or a timedelta), or earlier if it cannot finish. A topic without another member is
+        never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call
+        returns.
+
+        A lost message is reported only once, so do not repeat the call until it returns True. :meth:`sync_report` tells
+        a loss from a timeout."""
+        return self.sync_report(timeout).outcome == "complete"
+
+    def sync_report(self, timeout: Duration) -> SyncReport:
+        """Like :meth:`sync`, but says why it ended. The outcomes ``"timed_out"``, ``"interrupted"`` and
+        ``"keeper_lost"`` are worth a retry. Only one call reports ``"messages_lost"``."""
+        return SyncReport(*_wait.block(self._running().sync_report(seconds("timeout", timeout))))
 
     def resume(self) -> None:
         """Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again."""

@@ -126,10 +126,11 @@ impl Node {
         Call::begin(suspend, nothing)
     }
 
-    /// Sends what is pending and fetches what is missing. Returns whether that was done within so many seconds.
-    fn sync(&self, timeout: f64) -> PyResult<Call> {
+    /// Sends what is pending and fetches what is missing. Returns the outcome's name, and whether a keeper answered.
+    fn sync_report(&self, timeout: f64) -> PyResult<Call> {
         let (node, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
-        Ok(Call::begin(async move { node.sync(limit).await }, |py, is_done| is_done.into_py_any(py))?)
+        let sync = async move { node.sync_report(limit).await };
+        Ok(Call::begin(sync, |py, report| (report.outcome.name(), report.keeper_answered).into_py_any(py))?)
     }
 
     /// Whether the node is suspended.

@@ -208,10 +208,11 @@ impl Topic {
         Call::begin(async move { topic.copy_log(path).await }, nothing)
     }
 
-    /// Returns whether other members have all that was published through the log.
+    /// Syncs this topic alone, without a time limit. Returns the outcome's name.
     fn hand_over(&self) -> Result<Call, Fault> {
         let topic = self.0.get()?.clone();
-        Call::begin(async move { Ok::<_, Fault>(topic.hand_over().await) }, |py, is_done| is_done.into_py_any(py))
+        let sync = async move { Ok::<_, Fault>(topic.hand_over().await) };
+        Call::begin(sync, |py, report| report.outcome.name().into_py_any(py))
     }
 
     /// The access list that the owner has now.

@@ -165,6 +165,18 @@ def test_a_log_that_has_dropped_unconfirmed_lines_is_no_success(shell: Shell, tm
     assert contents(shell.run("log export", *log)[1].splitlines(True)[-1]) == [b"two"]
 
 
+def test_pub_tells_a_loss_of_earlier_runs_from_a_timeout(shell: Shell, tmp_path: Path) -> None:
+    (tmp_path / "options").write_text("log.size = 1MiB")
+    arguments = ("--lines", "--log", tmp_path / "outbox", "--config", tmp_path / "options")
+    assert shell.run("pub", *arguments, "--wait", "0", input=b"\n".join([b"x" * 30_000] * 60))[0] == cli.NOBODY
+    code, _, errors = shell.run("pub", *arguments, "--wait", "0.5")
+    assert (code, "are lost" in errors, "members get it when" in errors) == (0, False, True), errors
+    shell.member(log=tmp_path / "keeper")
+    code, _, errors = shell.run("pub", *arguments, *PATIENT)
+    assert (code, "earlier runs are lost" in errors, "members get it when" in errors) == (0, True, False), errors
+    assert shell.run("pub", *arguments, *PATIENT) == (0, b"", "")
+
+
 def test_a_service_alone_confirms_nothing_and_still_answers(shell: Shell) -> None:
     announced(shell.start("reply", "--", "cat"))
     assert shell.run("request", "-m", "hello", *PATIENT) == (0, b"hello", "")

@@ -992,6 +992,26 @@ async def a_node_pauses_and_resumes_and_syncs_with_a_member(world: World) -> Non
 
 
 @scenario
+async def a_sync_report_says_why_the_call_ended(world: World) -> None:
+    do, topic = world.driver.do, await world.alone()
+    assert await do("sync_report", topic.node.name, 100) == "timed_out,false"
+    await world.meet(topic, await world.node())
+    await do("broadcast", topic.name, b"hello")
+    assert await do("sync_report", topic.node.name, NO_TIMEOUT) == "complete,false"
+    await do("stop", topic.node.name)
+    await world.driver.begin("sync_report", topic.node.name, NO_TIMEOUT).fails(Code.CLOSED)
+
+
+@scenario
+async def a_sync_report_names_a_loss_once(world: World) -> None:
+    do = world.driver.do
+    topic, _keeper = await world.pair(f"log.path={world.folder / 'log'}", f"delivery.max_payload={MAX_PAYLOAD // 2}")
+    await do("broadcast", topic.name, bytes(MAX_PAYLOAD))
+    assert await do("sync_report", topic.node.name, NO_TIMEOUT) == "messages_lost,true"
+    assert await do("sync_report", topic.node.name, NO_TIMEOUT) == "complete,true"
+
+
+@scenario
 async def deleting_a_log_deletes_its_messages_and_values(world: World) -> None:
     do, items, ticket = world.driver.do, world.driver.items, await world.driver.do("create")
     node = await world.node(f"log.path={world.folder / 'log'}")

@@ -23,6 +23,7 @@ export type {
   OpenInvitation,
   PeerPath,
   Removal,
+  SyncReport,
   Value,
 } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';

@@ -73,9 +73,13 @@ impl Node {
         Call::of(async move { Ok(statistics(&node.stats().await)) })
     }
 
-    pub fn sync(&self, timeout: f64) -> Result<Call> {
+    #[wasm_bindgen(js_name = syncReport)]
+    pub fn sync_report(&self, timeout: f64) -> Result<Call> {
         let (node, limit) = (self.0.clone(), time("timeout", timeout)?);
-        Ok(Call::of(async move { Ok(node.sync(limit).await?) }))
+        Ok(Call::of(async move {
+            let report = node.sync_report(limit).await?;
+            Ok(object! { outcome: report.outcome.name(), keeperAnswered: report.keeper_answered })
+        }))
     }
 
     #[wasm_bindgen(js_name = networkChanged)]

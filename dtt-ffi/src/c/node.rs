@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, Topic, TopicId, parse};
+use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, Topic, TopicId, parse};
 use dtt_embed::{Listeners, exit};
 use zeroize::Zeroizing;
 
@@ -279,10 +279,11 @@ pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *
 }
 
 /// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. It also returns
-/// DTT_TIMEOUT, early and only once, if no reachable member would take one of this node's messages. A topic without another
-/// member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns. Any
-/// thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
+/// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
+///
+/// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
+/// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_sync(
     node: *const dtt_node_t,
@@ -291,15 +292,38 @@ pub unsafe extern "C" fn dtt_node_sync(
 ) -> dtt_status_t {
     entry(error, || {
         let after = Duration::from_millis(timeout_ms);
-        let began = Instant::now();
-        if handle::borrow(node, "node")?.run((), move |node| async move { node.sync(after).await })?? {
-            return Ok(());
+        let report =
+            handle::borrow(node, "node")?.run((), move |node| async move { node.sync_report(after).await })??;
+        match report.outcome {
+            SyncOutcome::Complete => Ok(()),
+            SyncOutcome::TimedOut => Err(Error::Timeout { what: "sync", after }.into()),
+            other => Err(Fault::new(dtt_status_t::DTT_TIMEOUT, format!("sync ended unfinished: {}", other.name()))),
         }
-        if began.elapsed() >= after {
-            return Err(Error::Timeout { what: "sync", after }.into());
-        }
-        let causes = "the node was paused or suspended, no member takes one of its messages, or the only keeper left";
-        Err(Fault::new(dtt_status_t::DTT_TIMEOUT, format!("sync ended unfinished: {causes}")))
+    })
+}
+
+/// Like dtt_node_sync, but returns DTT_OK whatever the outcome, and writes its name to `outcome`: "complete", "timed_out",
+/// "interrupted", "topic_closed", "keeper_lost", "table_full", "values_unconfirmed", "log_failed" or "messages_lost". Later
+/// versions may have more names. Free the text with dtt_string_free. The outcomes "timed_out", "interrupted" and "keeper_lost"
+/// are worth a retry. Only one call reports "messages_lost".
+///
+/// `keeper_answered` says whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed
+/// its messages. Any thread. DTT_OK, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_sync_report(
+    node: *const dtt_node_t,
+    timeout_ms: u64,
+    outcome: *mut *mut c_char,
+    keeper_answered: *mut bool,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (node, limit) = (handle::borrow(node, "node")?, Duration::from_millis(timeout_ms));
+        let (outcome, keeper_answered) = (Out::new(outcome, "outcome")?, Out::new(keeper_answered, "keeper_answered")?);
+        let report = node.run((), move |node| async move { node.sync_report(limit).await })??;
+        outcome.give_text(report.outcome.name().to_owned());
+        keeper_answered.set(report.keeper_answered);
+        Ok(())
     })
 }
 

@@ -32,6 +32,16 @@ pub struct PeerPath {
     pub round_trip: Millis,
 }
 
+/// The result of `Node.syncReport`.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+pub struct SyncReport {
+    /// Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+    /// "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+    pub outcome: String,
+    /// Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages.
+    pub keeper_answered: bool,
+}
+
 /// A node has what topics need: an endpoint, the gossip layer and the DHT.
 #[derive(uniffi::Object)]
 pub struct RawNode {
@@ -144,10 +154,11 @@ impl RawNode {
         in_order(cancel, async move { node.resume().await }).await
     }
 
-    /// Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
-    pub async fn sync(&self, limit: Millis, cancel: Option<Arc<RawCancel>>) -> Outcome<bool> {
+    /// Sends what is pending and fetches what is missing. Returns why that ended.
+    pub async fn sync_report(&self, limit: Millis, cancel: Option<Arc<RawCancel>>) -> Outcome<SyncReport> {
         let node = self.node.get()?;
-        run(cancel, async move { node.sync(limit.into()).await }).await
+        let report = run(cancel, async move { node.sync_report(limit.into()).await }).await?;
+        Ok(SyncReport { outcome: report.outcome.name().to_owned(), keeper_answered: report.keeper_answered })
     }
 
     /// Whether the node is suspended.

@@ -250,6 +250,7 @@ static int changed(void) {
     CALL(dtt_node_suspend, !dtt_node_suspend(node, &error))                                                            \
     CALL(dtt_node_is_suspended, dtt_node_is_suspended(node))                                                           \
     CALL(dtt_node_resume, !dtt_node_resume(node, &error))                                                              \
+    CALL(dtt_node_sync_report, !dtt_node_sync_report(node, 0, &text, &(bool){false}, &error))                          \
     CALL(dtt_node_sync, dtt_node_sync(node, 0, NULL) != DTT_CLOSED)                                                    \
     CALL(dtt_join_options_new, !dtt_join_options_new(&options, &error))                                                \
     CALL(dtt_join_options_set_config, !dtt_join_options_set_config(options, topic_config(), &error))                   \

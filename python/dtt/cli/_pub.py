@@ -145,9 +145,13 @@ class _Sender:
 
         later = "members get it when the log is in use again"
         if self._has_met(turn) and self._are_confirmed(turn):
-            if has_earlier and not self._is_handed_over(turn):
-                return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
-            return Outcome(self._sent())
+            earlier = self._hand_over(turn) if has_earlier else "complete"
+            if earlier == "complete":
+                return Outcome(self._sent())
+            if earlier == "messages_lost":
+                why = "the log has dropped them (log.size, log.keep), or no reachable member takes them"
+                return Outcome(self._sent(), hint=f"messages of earlier runs are lost: {why}")
+            return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
         self._use(host := turn())
         if job.wait and host is not None and (why := _job.why_alone(host.topic)):
             self._console.tell(f"no member was reached{why}")
@@ -203,8 +207,8 @@ class _Sender:
                 return False
         return True
 
-    def _is_handed_over(self, turn: Callable[[], Host | None]) -> bool:
-        """Waits until members have all that was published through the log, under any key."""
+    def _hand_over(self, turn: Callable[[], Host | None]) -> str:
+        """Waits until members have all that was published through the log, under any key. Returns sync's outcome."""
         asked, call = None, None
         for _ in _job.attempts(self._job.wait, _outbox.POLL_INTERVAL):
             host = turn()
@@ -213,7 +217,7 @@ class _Sender:
                 call = None if host is None else host.topic._native.hand_over()
             if call is not None and call.done():
                 return call.result()
-        return False
+        return "timed_out"
 
     def _warn_of_stall(self) -> None:
         """An endless input has no exit code that would tell."""

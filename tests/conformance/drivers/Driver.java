@@ -189,6 +189,10 @@ public final class Driver {
             case "sync" -> {
                 return String.valueOf(nodes.get(name).sync(time(words[1])).get());
             }
+            case "sync_report" -> {
+                var report = nodes.get(name).syncReport(time(words[1])).get();
+                return report.getOutcome() + "," + report.getKeeperAnswered();
+            }
             case "stolen" -> topic.removeStolen(new NodeId(words[1])).get();
             case "set", "delete" -> {
                 Integer stores = words[2].isEmpty() ? null : Integer.valueOf(words[2]);

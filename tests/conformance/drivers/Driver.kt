@@ -145,6 +145,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
             return "${node.isPaused},${node.isSuspended},${node.stats().topics}"
         }
         "sync" -> return "${nodes.getValue(words[0]).sync(time(1))}"
+        "sync_report" -> return nodes.getValue(words[0]).syncReport(time(1)).let { "${it.outcome},${it.keeperAnswered}" }
         "stolen" -> topic().removeStolen(NodeId(words[1]))
         "set" -> coroutineScope {
             for (content in words.drop(4)) launch(start = CoroutineStart.UNDISPATCHED) {

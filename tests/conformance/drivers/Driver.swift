@@ -177,6 +177,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         }
         return "\(node.isPaused),\(node.isSuspended),\(try await node.stats().topics)"
     case "sync": return "\(try await nodes[words[0]].sync(within: time(1)))"
+    case "sync_report":
+        let report = try await nodes[words[0]].syncReport(within: time(1))
+        return "\(report.outcome),\(report.keeperAnswered)"
     case "stolen": try await topic.removeStolen(NodeId(hex: words[1]))
     case "set":
         if Data(text(words[1]).utf8) != bytes(words[1]) { return "impossible" }

@@ -707,6 +707,12 @@ static dtt_status_t execute(command_t *command, char **text) {
         status = dtt_node_sync(get(NODE, words[0]), number(words[1]), &command->error);
         fputs(flag(status == DTT_OK), command->value);
         if (status == DTT_TIMEOUT) status = DTT_OK;
+    } else if (is(command, "sync_report")) {
+        char *outcome = NULL;
+        bool keeper_answered = false;
+        TRY(dtt_node_sync_report, get(NODE, words[0]), number(words[1]), &outcome, &keeper_answered);
+        fprintf(command->value, "%s,%s", outcome, flag(keeper_answered));
+        dtt_string_free(outcome);
     } else if (is(command, "join_name")) {
         const uint8_t *name = (const uint8_t *)words[2], *secret = (const uint8_t *)words[3];
         dtt_topic_t *topic = NULL;

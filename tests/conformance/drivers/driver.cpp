@@ -236,6 +236,10 @@ private:
         if (verb == "about") return about(topics_[name]);
         if (verb == "mode") return change_mode(nodes_[name], words[1]);
         if (verb == "sync") return flag(nodes_[name].sync(time(1)));
+        if (verb == "sync_report") {
+            const dtt::sync_report report = nodes_[name].sync_report(time(1));
+            return report.outcome + "," + flag(report.keeper_answered);
+        }
         if (verb == "managed") return dtt::ticket::managed(key(0)).text();
         if (verb == "invite") return topics_[name].invite(role(), std::chrono::milliseconds(std::stoll(words[2]))).text();
         if (verb == "access") {

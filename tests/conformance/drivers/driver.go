@@ -288,6 +288,11 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 			return "false", nil
 		}
 		return "true", err
+	case "sync_report":
+		ctx, cancel := context.WithTimeout(ctx, milliseconds(words[1]))
+		defer cancel()
+		report, err := get[*dtt.Node](words[0]).SyncReport(ctx)
+		return fmt.Sprintf("%s,%t", report.Outcome, report.KeeperAnswered), err
 	case "subscribe":
 		var subscription *dtt.Subscription
 		if topic := get[*dtt.Topic](words[1]); words[2] == "" {

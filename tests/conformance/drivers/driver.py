@@ -202,6 +202,9 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             return listed(own.paused, own.suspended, (await own.stats()).topics)
         case ["sync", node, timeout]:
             return await nodes[node].sync(int(timeout) / 1000)
+        case ["sync_report", node, timeout]:
+            synced = await nodes[node].sync_report(int(timeout) / 1000)
+            return listed(synced.outcome, synced.keeper_answered)
         case ["stolen", topic, key]:
             await topics[topic].remove_with(dtt.NodeId(key), "owner_only")
         case ["set", topic, key, stores, timeout, *contents]:

@@ -319,6 +319,10 @@ impl Driver {
             ["sync", node, limit] => {
                 return Ok(self.nodes.get(node).sync(Duration::from_millis(limit.parse()?)).await?.to_string());
             }
+            ["sync_report", node, limit] => {
+                let report = self.nodes.get(node).sync_report(Duration::from_millis(limit.parse()?)).await?;
+                return Ok(format!("{},{}", report.outcome.name(), report.keeper_answered));
+            }
             ["stolen", name, key] => {
                 topic(name).remove_with(key.parse()?, KeptHistory::OwnerOnly, Duration::ZERO).await?;
             }

@@ -200,6 +200,10 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     }
     case 'sync':
       return nodes[name].sync({ timeout: Number(first) });
+    case 'sync_report': {
+      const report = await nodes[name].syncReport({ timeout: Number(first) });
+      return [report.outcome, report.keeperAnswered].join();
+    }
     case 'stolen':
       return topic.removeStolen(first);
     case 'set':

@@ -187,12 +187,22 @@ public final class Node: Sendable {
     /// Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
     /// suspended node is active meanwhile, and is paused or suspended again before the call returns.
     ///
-    /// - Returns: True when that is done; false after the limit, or when ``pause()`` or ``suspend()`` ends it. It is also false, early
-    ///   and only once, if no reachable member would take one of this node's messages.
+    /// A lost message is reported only once, so do not repeat the call until it returns true. ``syncReport(within:)`` tells a
+    /// loss from a timeout.
+    ///
+    /// - Returns: True when that is done; false after the limit, or earlier if it cannot finish.
     /// - Throws: ``DttError`` of the kind `closed`.
     @discardableResult
     public func sync(within limit: Duration) async throws -> Bool {
-        try await native { [raw] in try await raw.sync(limit: limit, cancel: $0) }
+        try await syncReport(within: limit).outcome == "complete"
+    }
+
+    /// Like ``sync(within:)``, but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a
+    /// retry. Only one call reports "messages_lost".
+    ///
+    /// - Throws: ``DttError`` of the kind `closed`.
+    public func syncReport(within limit: Duration) async throws -> SyncReport {
+        try await native { [raw] in try await raw.syncReport(limit: limit, cancel: $0) }
     }
 
     /// Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. Cancelling the

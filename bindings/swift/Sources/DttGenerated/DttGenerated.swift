@@ -1833,9 +1833,9 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func suspend(cancel: RawCancel?) async throws
 
     /**
-     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     * Sends what is pending and fetches what is missing. Returns why that ended.
      */
-    func sync(limit: Millis, cancel: RawCancel?) async throws  -> Bool
+    func syncReport(limit: Millis, cancel: RawCancel?) async throws  -> SyncReport
 
 }
 /**
@@ -2170,20 +2170,20 @@ open func suspend(cancel: RawCancel?)async throws   {
 }
 
     /**
-     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     * Sends what is pending and fetches what is missing. Returns why that ended.
      */
-open func sync(limit: Millis, cancel: RawCancel?)async throws  -> Bool  {
+open func syncReport(limit: Millis, cancel: RawCancel?)async throws  -> SyncReport  {
     return
         try  await uniffiRustCallAsync(
             rustFutureFunc: {
-                uniffi_dtt_fn_method_rawnode_sync(
+                uniffi_dtt_fn_method_rawnode_sync_report(
                         self.uniffiCloneHandle(),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
-            pollFunc: ffi_dtt_rust_future_poll_i8,
-            completeFunc: ffi_dtt_rust_future_complete_i8,
-            freeFunc: ffi_dtt_rust_future_free_i8,
-            liftFunc: FfiConverterBool.lift,
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeSyncReport_lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -7143,6 +7143,77 @@ public func FfiConverterTypeRemoval_lower(_ value: Removal) -> RustBuffer {
 
 
 /**
+ * The result of `Node.syncReport`.
+ */
+public struct SyncReport: Equatable, Hashable {
+    /**
+     * Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+     * "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+     */
+    public var outcome: String
+    /**
+     * Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages.
+     */
+    public var keeperAnswered: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+         * "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+         */outcome: String,
+        /**
+         * Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages.
+         */keeperAnswered: Bool) {
+        self.outcome = outcome
+        self.keeperAnswered = keeperAnswered
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension SyncReport: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSyncReport: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SyncReport {
+        return
+            try SyncReport(
+                outcome: FfiConverterString.read(from: &buf),
+                keeperAnswered: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: SyncReport, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.outcome, into: &buf)
+        FfiConverterBool.write(value.keeperAnswered, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSyncReport_lift(_ buf: RustBuffer) throws -> SyncReport {
+    return try FfiConverterTypeSyncReport.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSyncReport_lower(_ value: SyncReport) -> RustBuffer {
+    return FfiConverterTypeSyncReport.lower(value)
+}
+
+
+/**
  * Timeouts of a topic's calls.
  */
 public struct TimeoutConfig: Equatable, Hashable {
@@ -11791,7 +11862,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawnode_suspend() != 35771) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_sync() != 9065) {
+    if (uniffi_dtt_checksum_method_rawnode_sync_report() != 38732) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_answer() != 2365) {

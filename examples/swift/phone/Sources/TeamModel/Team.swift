@@ -140,7 +140,9 @@ public struct TeamError: LocalizedError {
         guard let session, !isVisible else { return nil }
         let fetched: Result<News?, any Error>
         do {
-            _ = try await session.node.sync(within: limit)
+            // After a timeout, the next refresh goes on. A loss is reported only once.
+            let report = try await session.node.syncReport(within: limit)
+            if report.outcome == "messages_lost" { state.problem = "Some messages could not be sent" }
             fetched = .success(isVisible || state.phase != .member ? nil : try await takeNews(session))
         } catch {
             fetched = .failure(error)

@@ -860,7 +860,7 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_suspend(
     ): Int
-    external fun uniffi_dtt_checksum_method_rawnode_sync(
+    external fun uniffi_dtt_checksum_method_rawnode_sync_report(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_answer(
     ): Int
@@ -1105,7 +1105,7 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_suspend(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawnode_sync(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    external fun uniffi_dtt_fn_method_rawnode_sync_report(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_clone_rawrequest(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
@@ -1619,7 +1619,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawnode_suspend() and 0xFFFF) != 35771) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_sync() and 0xFFFF) != 9065) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync_report() and 0xFFFF) != 38732) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_answer() and 0xFFFF) != 2365) {
@@ -4350,9 +4350,9 @@ public interface RawNodeInterface {
     suspend fun `suspend`(`cancel`: RawCancel?)
 
     /**
-     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     * Sends what is pending and fetches what is missing. Returns why that ended.
      */
-    suspend fun `sync`(`limit`: Millis, `cancel`: RawCancel?): kotlin.Boolean
+    suspend fun `syncReport`(`limit`: Millis, `cancel`: RawCancel?): SyncReport
 
     companion object
 }
@@ -4817,25 +4817,25 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
 
 
     /**
-     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     * Sends what is pending and fetches what is missing. Returns why that ended.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
-    override suspend fun `sync`(`limit`: Millis, `cancel`: RawCancel?) : kotlin.Boolean {
+    override suspend fun `syncReport`(`limit`: Millis, `cancel`: RawCancel?) : SyncReport {
         return uniffiRustCallAsync(
         callWithHandle { uniffiHandle ->
-            UniffiLib.uniffi_dtt_fn_method_rawnode_sync(
+            UniffiLib.uniffi_dtt_fn_method_rawnode_sync_report(
                 uniffiHandle,
 
         FfiConverterTypeMillis.lower(`limit`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },
-        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_i8(future, callback, continuation) },
-        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_i8(future, continuation) },
-        { future -> UniffiLib.ffi_dtt_rust_future_free_i8(future) },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
-        { FfiConverterBoolean.lift(it) },
+        { FfiConverterTypeSyncReport.lift(it) },
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -10657,6 +10657,54 @@ public object FfiConverterTypeRemoval: FfiConverterRustBuffer<Removal> {
             FfiConverterULong.write(value.`kept`, buf)
             FfiConverterSequenceTypeNodeId.write(value.`unanswered`, buf)
             FfiConverterBoolean.write(value.`isPending`, buf)
+    }
+}
+
+
+
+/**
+ * The result of `Node.syncReport`.
+ */
+data class SyncReport (
+    /**
+     * Why the call ended: "complete", "timed_out", "interrupted", "topic_closed", "keeper_lost", "table_full",
+     * "values_unconfirmed", "log_failed" or "messages_lost". Later versions may have more names.
+     */
+    val `outcome`: kotlin.String
+    ,
+    /**
+     * Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its messages.
+     */
+    val `keeperAnswered`: kotlin.Boolean
+
+){
+
+
+
+
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeSyncReport: FfiConverterRustBuffer<SyncReport> {
+    override fun read(buf: ByteBuffer): SyncReport {
+        return SyncReport(
+            FfiConverterString.read(buf),
+            FfiConverterBoolean.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: SyncReport) = (
+            FfiConverterString.allocationSize(value.`outcome`) +
+            FfiConverterBoolean.allocationSize(value.`keeperAnswered`)
+    )
+
+    override fun write(value: SyncReport, buf: ByteBuffer) {
+            FfiConverterString.write(value.`outcome`, buf)
+            FfiConverterBoolean.write(value.`keeperAnswered`, buf)
     }
 }
 

@@ -161,11 +161,21 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      * Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
      * suspended node is active meanwhile, and is paused or suspended again before the call returns.
      *
-     * @return true when that is done; false after [timeout], or when [pause] or [suspend] ends it. It is also false, early and
-     * only once, if no reachable member would take one of this node's messages.
+     * A lost message is reported only once, so do not repeat the call until it returns true. [syncReport] tells a loss from a
+     * timeout.
+     *
+     * @return true when that is done; false after [timeout], or earlier if it cannot finish.
      * @throws DttException `CLOSED`
      */
-    public suspend fun sync(timeout: Duration): Boolean = native { raw.sync(timeout, null) }
+    public suspend fun sync(timeout: Duration): Boolean = syncReport(timeout).outcome == "complete"
+
+    /**
+     * Like [sync], but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a retry. Only one
+     * call reports "messages_lost".
+     *
+     * @throws DttException `CLOSED`
+     */
+    public suspend fun syncReport(timeout: Duration): SyncReport = native { raw.syncReport(timeout, null) }
 
     /**
      * Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. Cancelling the

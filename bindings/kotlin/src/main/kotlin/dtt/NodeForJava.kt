@@ -80,9 +80,20 @@ public sealed class NodeForJava {
     @SinceKotlin("99.0") @JvmName("suspend")
     public fun suspendForJava(): CompletableFuture<Void?> = done { node.suspend() }
 
-    /** Sends what is pending and fetches what is missing. The result says whether that was done in time. */
+    /**
+     * Sends what is pending and fetches what is missing. The result says whether that was done in time.
+     *
+     * A lost message is reported only once, so do not repeat the call until it is true. `syncReport` tells a loss from a timeout.
+     */
     @SinceKotlin("99.0") @JvmName("sync")
     public fun syncForJava(timeout: Duration): CompletableFuture<Boolean> = future { node.sync(timeout.toKotlinDuration()) }
+
+    /**
+     * Like `sync`, but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a retry. Only one
+     * call reports "messages_lost".
+     */
+    @SinceKotlin("99.0") @JvmName("syncReport")
+    public fun syncReportForJava(timeout: Duration): CompletableFuture<SyncReport> = future { node.syncReport(timeout.toKotlinDuration()) }
 
     /** Ends a pause or a suspension. */
     @SinceKotlin("99.0") @JvmName("resume")

@@ -141,7 +141,10 @@ class Team(
         val session = changing.withLock { restore() } ?: return null
         if (isVisible) return null
         try {
-            session.node.sync(limit)
+            // After a timeout, the next refresh goes on. A loss is reported only once.
+            if (session.node.syncReport(limit).outcome == "messages_lost") {
+                mutableState.update { it.copy(problem = "Some messages could not be sent") }
+            }
             return if (isVisible || state.value.phase != Phase.MEMBER) null else takeNews(session)
         } finally {
             withContext(NonCancellable) {
