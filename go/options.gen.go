@@ -363,8 +363,8 @@ func WithMessageOverlapMergeMaxJoinPeers(value int) TopicOption {
 }
 
 // WithDeliveryKeepers sets the option `delivery.keepers`. The ids of up to 8 keepers on which the program depends.
-// `HistoryEnd`, `sync` and `values` then wait until one of these keepers has answered. Give such a keeper a lasting key.
-// Default: none. Since 0.1.7.
+// `HistoryEnd`, `sync` and `values` then wait until one of these keepers has answered, and `sync` until one has stored
+// this node's messages and values. Give such a keeper a lasting key. Default: none. Since 0.1.7.
 func WithDeliveryKeepers(values ...NodeID) TopicOption {
 	return setting{"delivery.keepers", list(values)}.ofTopic()
 }

@@ -719,7 +719,8 @@ public:
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
     config &message_overlap_merge_max_join_peers(std::uint32_t value) { return set("message_overlap_merge.max_join_peers", std::to_string(value)); }
     // The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
-    // of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+    // of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
+    // keeper a lasting key. Default: none. Since 0.1.7.
     config &delivery_keepers(const std::vector<std::string> &value) { return set("delivery.keepers", detail::list("delivery.keepers", value)); }
     // Whether each session's messages are delivered in the order of publication. If not, they are delivered on
     // arrival. Default: true.

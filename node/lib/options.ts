@@ -189,7 +189,8 @@ export interface DeliveryOptions {
   batchSignatures?: boolean;
   /**
    * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one of
-   * these keepers has answered. Give such a keeper a lasting key. Default: none.
+   * these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a keeper a
+   * lasting key. Default: none.
    */
   keepers?: readonly string[];
 }

@@ -170,7 +170,8 @@ class DeliveryConfig(Options, prefix="delivery."):
     It adds no delay. An author with a log signs each message anyway."""
     keepers: Sequence[str] = ()
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
-    until one of these keepers has answered. Give such a keeper a lasting key. Since 0.1.7."""
+    until one of these keepers has answered, and ``sync`` until one has stored this node's messages and values.
+    Give such a keeper a lasting key. Since 0.1.7."""
 
 
 @dataclass(frozen=True)

@@ -96,7 +96,10 @@ fn a_subscriber_with_a_cursor_forgets_the_sessions_that_its_log_has_forgotten() 
         for number in 0..10 {
             run_job(world.peer().await, &keeper, number, 3000).await;
             receives(&mut events, number..number + 1).await;
-            sleep(seconds(10.0)).await;
+            // A log forgets no younger session.
+            if number == 7 {
+                sleep(seconds(1900.0)).await;
+            }
         }
         assert!(machine.network.reached().contains_key("reader_forgot_sessions"));
     });

@@ -14,9 +14,12 @@ fn are_leaves_of(host: &Member, leaves: &[Member]) -> bool {
 }
 
 #[test]
-fn five_hundred_leaves_start_at_once_and_the_513th_is_refused() {
+fn five_hundred_leaves_start_at_once_and_one_beyond_the_limit_is_refused() {
     simulate(async |mut world| {
-        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        // The overlay's own test holds the real limit.
+        machine.network.set_limits([("leaves", 512)].into());
+        let keeper = machine.found().await;
         sleep(seconds(10.0)).await;
         let mut leaves = start_together(&mut world, &keeper.invitation(), 500, JOB).await;
         join_all(leaves.iter().map(|leaf| leaf.publish(numbered(0..1, 100)))).await;
