@@ -36,7 +36,12 @@ impl Program {
         let count_losses = || lock(&self.trace).processes[self.process].neighbor_downs.len();
         let earlier_losses = count_losses();
         let is_done = node.sync(WAIT).await.expect("the node is open");
-        is_done || self.bug == Some(Bug::SyncForgetsLostNeighbor) && count_losses() > earlier_losses
+        if is_done || self.bug != Some(Bug::SyncForgetsLostNeighbor) {
+            return is_done;
+        }
+        // The subscriber has yet to read the `NeighborDown` that has ended the call.
+        sleep(TICK).await;
+        count_losses() > earlier_losses
     }
 
     pub(super) async fn call_values(&self, topic: &Topic) -> Result<BTreeMap<String, Value>> {
