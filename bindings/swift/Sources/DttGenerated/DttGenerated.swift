@@ -5001,7 +5001,8 @@ public struct DeliveryConfig: Equatable, Hashable {
     public var batchSignatures: Bool?
     /**
      * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
-     * of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+     * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
+     * keeper a lasting key. Default: none. Since 0.1.7.
      */
     public var keepers: [String]?
 
@@ -5053,7 +5054,8 @@ public struct DeliveryConfig: Equatable, Hashable {
          */batchSignatures: Bool? = nil,
         /**
          * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
-         * of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+         * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
+         * keeper a lasting key. Default: none. Since 0.1.7.
          */keepers: [String]? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait

@@ -8890,7 +8890,8 @@ data class DeliveryConfig (
     ,
     /**
      * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
-     * of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+     * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
+     * keeper a lasting key. Default: none. Since 0.1.7.
      */
     val `keepers`: List<kotlin.String>? = null
 
