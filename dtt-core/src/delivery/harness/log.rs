@@ -243,6 +243,13 @@ impl LogIndex for MemoryLog {
         }
     }
 
+    fn date_gap(&self, id: &SessionId, end: u64, age: Millis) {
+        let state = &mut *self.lock();
+        if let Some(session) = state.held.sessions.get_mut(id) {
+            session.annex.timeline.note(end, state.unix_ms - age);
+        }
+    }
+
     fn append_lag(&self) {
         self.lock().pending.push((Event::Lagged, Bytes::new()));
     }

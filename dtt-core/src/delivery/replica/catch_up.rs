@@ -108,8 +108,13 @@ impl CatchUp {
             || self.needs_listed_keepers(sources) && sources.directory.unsuspected().any(|keeper| keeper == *peer);
         (is_keeper || self.counts_on(link))
             && (link.is_neighbor() || !sources.is_paused)
-            && !link.has_answered(self.subject(), self.since)
+            && !self.has_answer(link)
             && !link.has_failed(self.since)
+    }
+
+    /// A history is selected among the offers of reconciled peers, so it waits for a watch that is being renewed.
+    fn has_answer(&self, link: &Link) -> bool {
+        link.has_answered(self.subject(), self.since) && (self.scope != Scope::History || link.is_reconciled())
     }
 
     pub(super) fn has_heard_all(&mut self, sources: &Sources<'_>) -> bool {
@@ -117,7 +122,7 @@ impl CatchUp {
         if self.is_asking() {
             // A source that has left before the targets are listed has taken its offers with it.
             let is_source = |link: &Link| link.is_keeper() || link.source_for(self.since).is_some();
-            let has_source = links.any_remote(|link| is_source(link) && link.has_answered(self.subject(), self.since));
+            let has_source = links.any_remote(|link| is_source(link) && self.has_answer(link));
             if sources.is_searching || !has_source {
                 return false;
             }

@@ -54,6 +54,15 @@ impl LogIndex for Log {
         self.abandon(id, first, end);
     }
 
+    fn date_gap(&self, id: &SessionId, end: u64, age: Millis) {
+        let state = &mut *self.lock();
+        let published = self.now(state) - age;
+        if let Some(session) = state.held.sessions.get_mut(id) {
+            session.annex.timeline.note(end, published);
+            state.unwritten.sessions.insert(*id);
+        }
+    }
+
     fn append_lag(&self) {
         let last = self.last();
         self.update_progress(|progress| progress.lagged_at = Some(last));

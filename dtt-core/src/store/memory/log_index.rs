@@ -33,6 +33,10 @@ pub(crate) trait LogIndex: Debug + Send + Sync {
     /// readers get `Lagged` instead.
     fn append_gap(&self, id: &SessionId, first: u64, end: u64);
 
+    /// The messages before `end`, which has just got its gap, existed `age` milliseconds ago. Otherwise the next process would take them
+    /// to be as old as the last stored one.
+    fn date_gap(&self, id: &SessionId, end: u64, age: Millis);
+
     /// Has the readers get `Lagged` at the present end of the log.
     fn append_lag(&self);
 

@@ -150,7 +150,7 @@ impl Index {
         let owed = session.timeline.end_at(window.joined.max(window.since));
         let floor = session.positions.floor();
         if is_correction && session.positions.has_emitted() && owed < floor {
-            self.give_up(id, owed, floor, Reason::Overtaken);
+            self.give_up(now, id, owed, floor, Reason::Overtaken);
         }
         self.activate(id);
         self.advance(now, id);
@@ -198,7 +198,7 @@ impl Index {
         session.positions.pin(first);
         let floor = session.positions.floor();
         if session.positions.has_emitted() && first < floor {
-            self.give_up(id, first, floor, Reason::Overtaken);
+            self.give_up(now, id, first, floor, Reason::Overtaken);
         }
         self.advance(now, id);
     }

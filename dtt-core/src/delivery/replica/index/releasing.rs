@@ -145,7 +145,7 @@ impl Index {
                     if is_live {
                         session.positions.note_declined();
                     }
-                    self.give_up(id, number, number + 1, Reason::TooLarge);
+                    self.give_up(now, id, number, number + 1, Reason::TooLarge);
                 }
                 Slot::Incomplete | Slot::Delivered => {}
             }
@@ -178,7 +178,14 @@ impl Index {
 
     /// Decides that the numbers from `first` to before `end` do not come in their turn. The log and the live subscribers each get a report
     /// if they are owed any of these numbers. The caller advances the session afterward.
-    pub(in crate::delivery::replica) fn give_up(&mut self, id: SessionId, first: u64, end: u64, reason: Reason) {
+    pub(in crate::delivery::replica) fn give_up(
+        &mut self,
+        now: Millis,
+        id: SessionId,
+        first: u64,
+        end: u64,
+        reason: Reason,
+    ) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let owed = session.owed_from(&self.window);
         let is_proven = end <= session.positions.proven();
@@ -190,6 +197,12 @@ impl Index {
             }
             if is_owed_to_log && reason != Reason::Overtaken {
                 log.append_gap(&id, first, end);
+                // A later message dates the gap by itself, and a false claim must not make later messages look old.
+                if end == session.positions.proven()
+                    && let Some(published) = session.timeline.time_of(end - 1)
+                {
+                    log.date_gap(&id, end, now - published);
+                }
             }
         }
         let reported = match reason {

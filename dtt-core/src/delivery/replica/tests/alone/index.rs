@@ -60,7 +60,7 @@ impl Index {
     }
 
     fn abandon(&mut self, now: Millis, id: SessionId, first: u64, end: u64) {
-        self.give_up(id, first, end, Reason::NotOffered);
+        self.give_up(0, id, first, end, Reason::NotOffered);
         self.advance(now, id);
     }
 

@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use super::{fixtures::*, node::*};
 use crate::{
-    delivery::replica::WantEnd,
+    delivery::replica::{Arrival, Replica, Verified, WantEnd},
     store::LogIndex,
-    wire::v2::replication::{Hello, Update},
+    wire::v2::{
+        Detached,
+        replication::{Hello, Update},
+    },
 };
 
 const EVENTS: &[&str] = &["want", "message", "replayed", "gap", "Lagged", "HistoryEnd"];
@@ -231,4 +234,25 @@ fn a_later_neighbor_adds_no_session_to_the_history_that_the_index_has_dropped() 
     node.until(20_000).trace();
     node.set_neighbor(3, true).hello(3, PLAIN).have(3, offer(first.id, 1, 3_620_000)).synced(3).until(30_000);
     assert_eq!(node.trace_of(&["want"]), "");
+}
+
+#[test]
+fn a_history_waits_for_a_watch_that_is_renewed_before_it_is_selected() {
+    let mut node = newcomer(5);
+    node.hello(1, PLAIN).have(1, old(2, 1)).synced(1).input(Replica::reconcile_again);
+    node.until(3500).hello(1, PLAIN).have(1, old(2, 1)).synced(1);
+    assert_eq!(node.trace_of(&["HistoryEnd"]), "");
+    node.respond(1, old(2, 1).id, 0).end_want(1, WantEnd::Complete);
+    assert_eq!(node.trace_of(&["replayed", "HistoryEnd"]), "3500 replayed 0, 3500 HistoryEnd");
+}
+
+#[test]
+fn a_log_keeps_the_age_of_a_last_message_that_it_has_declined() {
+    let mut node = Node::keeper();
+    let id = session(2);
+    node.have(1, offer(id, 1, 0)).gossip(id, 0).until(5000);
+    let payload = Some(Detached { root: [0; 32], length: 1 << 30 });
+    node.receive(&Verified { payload, ..node.verified(id, 1) }, Arrival::Gossip);
+    node.commit();
+    assert_eq!(node.replica.store().logged(&id, |it| it.annex.timeline.time_of(1)), Some(EPOCH + 15_000));
 }
