@@ -39,7 +39,13 @@ macro_rules! settings {
                 #[allow(unused_imports)]
                 use $crate::config::table::Setting as _;
                 Self {
-                    $($copy: <$ctype>::of_table($cdefault, &settings!(@limits $ctype $(, $climits)?)),)*
+                    $($copy: {
+                        // Parsed once, since each option that a program sets is checked on a new default.
+                        static DEFAULT: std::sync::LazyLock<$ctype> = std::sync::LazyLock::new(|| {
+                            <$ctype>::of_table($cdefault, &settings!(@limits $ctype $(, $climits)?))
+                        });
+                        *DEFAULT
+                    },)*
                     $($lend: <$ltype>::of_table($ldefault, &settings!(@limits $ltype $(, $llimits)?)),)*
                     $($($part: Default::default(),)*)?
                     $($($kept: $kdefault,)*)?
