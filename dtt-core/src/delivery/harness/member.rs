@@ -22,6 +22,7 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         now::Now,
+        sync_report::SyncOutcome,
         timeline::Millis,
     },
     config::TopicConfig,
@@ -310,7 +311,7 @@ impl Member {
                         if let Some(outbox) = self.outboxes.remove(&call) {
                             self.replica.note_answered(&outbox);
                         }
-                        self.effects.push_back(Effect::Answer(call, answer == crate::SyncOutcome::Complete));
+                        self.effects.push_back(Effect::Answer(call, answer == SyncOutcome::Complete));
                     }
                     // Members are dialed by their ids, and there is neither discovery nor gossip's flow control here.
                     Action::Address(..) | Action::Flow(..) | Action::Search(_) => {}
