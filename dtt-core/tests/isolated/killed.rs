@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Event, Node, Testnet};
+use dtt_core::{Event, Node, Testnet, Topic};
 use futures_util::future::join_all;
 
 use crate::common::*;
@@ -20,6 +20,17 @@ const STOPPED: &str = "killed::a_member_that_was_stopped_for_45_seconds_is_joine
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
 /// More than the five neighbors that a node has on a topic.
 const STANDING: usize = 7;
+/// At least: both ends of two watches, two for the connection, and the endpoint's task for the peer.
+const TASKS_PER_NEIGHBOR: usize = 7;
+
+/// The guests change how many neighbors the standing members have among each other, so the tasks of those do not count.
+fn held_beside_neighbors(nodes: &[Node], topics: &[Topic]) -> Held {
+    let neighbors = topics.iter().flat_map(Topic::neighbors);
+    let standing = neighbors.filter(|peer| nodes.iter().any(|node| node.id() == *peer)).count();
+    let mut held = Held::now();
+    held.tasks -= TASKS_PER_NEIGHBOR * standing;
+    held
+}
 
 #[test]
 fn members_that_are_killed_leave_nothing_behind() {
@@ -41,15 +52,15 @@ fn members_that_are_killed_leave_nothing_behind() {
         }
         // Connections of killed processes end after 30 s. What they held is freed a moment later.
         tokio::time::sleep(Duration::from_secs(35)).await;
-        let before = Held::now();
+        let before = held_beside_neighbors(&nodes, &topics);
         for n in 0..cycles {
             cycle(&testnet, n).await;
         }
         let start = Instant::now();
-        let mut after = Held::now();
+        let mut after = held_beside_neighbors(&nodes, &topics);
         while start.elapsed() < Duration::from_secs(200) && !after.is_back(&before) {
             tokio::time::sleep(Duration::from_millis(100)).await;
-            after = Held::now();
+            after = held_beside_neighbors(&nodes, &topics);
         }
         println!("{cycles} cycles");
         println!("before {before:?}; after {after:?}");
