@@ -66,7 +66,8 @@ impl Replica {
         let message = Ranges::of(number, number + 1);
         let quorum = Quorum::of(stores);
         let queried = confirm.stored_by.clone().unwrap_or_default();
-        if self.evidence().state_with(&id, &message, quorum, &queried) == State::Stored {
+        let state = self.evidence().state_with(&id, &message, quorum, &queried);
+        if state == State::Stored {
             return true;
         }
         if self.needs_distant_keepers(since, &id, &message, stores.max(1)) {
@@ -77,7 +78,8 @@ impl Replica {
             confirm.stored_by = Some(BTreeSet::new());
             self.directory.link_to_all(self.now, &mut self.links);
         }
-        self.evidence().state(&id, &message, quorum).is_confirmed()
+        // The new links can only take a confirmation back.
+        state.is_confirmed() && self.evidence().state(&id, &message, quorum).is_confirmed()
     }
 
     /// Asks the keepers without a link, once. Returns whether their answers are worth waiting for.
