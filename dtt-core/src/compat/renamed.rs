@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::{
-    node::{AddressLookups, Node, NodeConfig, NodeConfigBuilder},
+    node::{AddressLookups, JoinOptions, Node, NodeConfig, NodeConfigBuilder},
     topic::Topic,
 };
 
@@ -22,6 +22,15 @@ impl Topic {
     /// Old: see [`Topic::close`].
     pub async fn leave(&self) {
         self.close().await;
+    }
+}
+
+impl JoinOptions {
+    /// Old: see [`LogConfig::outbox`](crate::LogConfig::outbox).
+    #[doc(hidden)]
+    pub fn outbox(mut self) -> Self {
+        self.leaf_options.set("log.outbox", "true").expect("the table has this flag");
+        self
     }
 }
 

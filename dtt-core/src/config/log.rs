@@ -21,6 +21,10 @@ settings! {
         size: usize = "256MiB" within SIZE;
         /// How long a join waits for another process that has the log open, such as the worker that this one replaces.
         lock_wait: Duration = "0s" within LOCK_WAIT;
+        /// Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+        /// own readings without downloading the topic's history. It needs `delivery.publish_only`, and has no effect
+        /// without a log.
+        outbox: bool = "false", since "0.1.8";
     }
     lend {
         /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals

@@ -136,6 +136,20 @@ impl TopicConfig {
         self.dht_config().validate()
     }
 
+    /// Refuses a leaf's options for a full member. Only a join can tell, since a node's options may be completed by a topic's.
+    #[cfg(feature = "net")]
+    pub(crate) fn check_role(&self) -> Result<()> {
+        use crate::base::error::{Error, shown};
+
+        let (key, given) = match self.values.keys().as_slice() {
+            _ if self.delivery.publish_only() => return Ok(()),
+            [] if !self.log.outbox() => return Ok(()),
+            [] => ("log.outbox", "true".to_owned()),
+            filters => ("values.keys", shown(&table::joined(filters))),
+        };
+        Err(Error::argument(key, format!("{given} is given, which needs delivery.publish_only=true")))
+    }
+
     /// The same options for a topic of this version.
     #[cfg(feature = "net")]
     pub(crate) fn speaking(mut self, protocol: Protocol) -> Self {

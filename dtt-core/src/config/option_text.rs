@@ -9,7 +9,7 @@ const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('\u{201C}', '\u{20
 
 /// Calls `set` with each key and its normalized value; for a list, at the end of each of its lines.
 pub(crate) fn parse(text: &str, rows: &[Row], set: impl FnMut(&str, &str) -> Result<()>) -> Result<()> {
-    let mut parser = Parser { rows, set, is_file: text.contains(LINE_ENDS), current: None };
+    let mut parser = Parser { rows, set, is_file: text.contains(LINE_ENDS), current: None, ends_with_comma: false };
     // Concatenated files have byte order marks in the middle.
     let text = text.replace("\r\n", "\n").replace('\u{FEFF}', "");
     text.split(LINE_ENDS).zip(1u64..).try_for_each(|(line, number)| {
@@ -29,6 +29,8 @@ struct Parser<'a, F> {
     is_file: bool,
     /// The last option, and its value so far.
     current: Option<(&'a Row, String)>,
+    /// Whether the last line with a value ends with a comma.
+    ends_with_comma: bool,
 }
 
 /// A value, or an entry of a list.
@@ -44,8 +46,11 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         if line.is_empty() || self.is_file && line.starts_with(['#', ';']) {
             return Ok(());
         }
+        // Any stray line would pass for a filter.
+        let follows_comma = std::mem::take(&mut self.ends_with_comma);
+        let is_open = |row: &Row| is_list(row) && (row.kind != Kind::Filters || follows_comma);
         // `event_capacity:64` would pass for a host and a port.
-        let continues_list = self.current.as_ref().is_some_and(|(row, _)| is_list(row)) && !self.starts_with_key(line);
+        let continues_list = self.current.as_ref().is_some_and(|(row, _)| is_open(row)) && !self.starts_with_key(line);
         if !continues_list {
             self.current = None;
         }
@@ -84,11 +89,16 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         };
         let item = self.item(row, text)?;
         if self.is_file && item.text.is_empty() && item.rest.is_none() {
+            self.ends_with_comma = true;
             self.current = Some((row, value));
             return Ok(None);
         }
         let is_separate = item.is_quoted || text.starts_with(char::is_whitespace) || self.starts_with_key(text);
-        if !is_list(row) && is_separate {
+        // `log.outbox` without its value would pass for a filter. A plain word such as `light` is more likely one.
+        let is_option = row.kind == Kind::Filters
+            && !item.is_quoted
+            && item.text.split([' ', ':']).next().is_some_and(|word| word.contains('.') && self.row(word).is_some());
+        if !is_list(row) && is_separate || is_option {
             return Err(Error::argument(row.key, "key=value is needed after the comma, or quotes around the value"));
         }
         self.current = Some((row, format!("{value},{}", item.text)));
@@ -147,7 +157,7 @@ fn is_key_like(text: &str) -> bool {
 }
 
 fn is_list(row: &Row) -> bool {
-    matches!(row.kind, Kind::Hosts | Kind::Relays | Kind::Sockets | Kind::Ids)
+    matches!(row.kind, Kind::Hosts | Kind::Relays | Kind::Sockets | Kind::Ids | Kind::Filters)
 }
 
 /// A value in the table's spelling. Addresses and URLs stay as they are.

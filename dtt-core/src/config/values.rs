@@ -13,5 +13,10 @@ settings! {
         /// are accepted up to twice the limit. All members should use the same value.
         size: usize = "16MiB" within SIZE;
     }
-    lend {}
+    lend {
+        /// Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
+        /// that it writes. A filter in this list has no comma, and no space at either end. It needs
+        /// `delivery.publish_only`.
+        keys: Vec<String> = "none", since "0.1.8";
+    }
 }

@@ -35,7 +35,7 @@ use crate::{
     },
     config::AddressHints,
     dht::Dht,
-    discovery::findings::Findings,
+    discovery::findings::{Findings, KnownKeeper},
     events::Event,
     gossip::{Gossip, Neighborhood, Sender},
     peers::Control,
@@ -64,6 +64,7 @@ pub(crate) struct DeliveryDriver {
     /// For each watch, the channel for its follow-ups.
     requests: HashMap<u64, mpsc::UnboundedSender<WatchRequest>>,
     search_events: Vec<SearchEvent>,
+    known_keepers: Vec<KnownKeeper>,
     fetched: (mpsc::Sender<Fetched>, mpsc::Receiver<Fetched>),
     payloads: FuturesUnordered<BoxFuture<'static, (u64, Option<Bytes>)>>,
     /// The messages whose payloads are being fetched, by number.
@@ -99,6 +100,7 @@ impl DeliveryDriver {
             tasks: HashMap::new(),
             requests: HashMap::new(),
             search_events: Vec::new(),
+            known_keepers: Vec::new(),
             fetched: mpsc::channel(QUEUE),
             payloads: FuturesUnordered::new(),
             incomplete: BTreeMap::new(),
@@ -178,9 +180,7 @@ impl DeliveryDriver {
 
     fn forward_if_needed(&self) {
         let must_forward = self.neighborhood.borrow().must_forward;
-        if must_forward {
-            self.delivery.begin_reading(&self.sender);
-        }
+        self.delivery.change_interest(&self.sender, |replica| replica.set_forwarding(must_forward));
     }
 
     pub(crate) fn set_findings(&self, findings: &Findings) {
@@ -189,6 +189,11 @@ impl DeliveryDriver {
 
     pub(crate) fn take_search_events(&mut self) -> Vec<SearchEvent> {
         std::mem::take(&mut self.search_events)
+    }
+
+    /// `None` if nothing has changed since the last call.
+    pub(crate) fn take_known_keepers(&mut self) -> Option<&[KnownKeeper]> {
+        self.delivery.replica().update_known_keepers(&mut self.known_keepers).then_some(&self.known_keepers)
     }
 
     /// A paused node fetches nothing, and takes no payloads.

@@ -13,12 +13,13 @@ use tokio::sync::mpsc;
 
 use super::{
     announce::StoreJob,
+    contacts::Contacts,
     context::Context,
     finder::Finder,
-    findings::Findings,
+    findings::{Findings, KnownKeeper},
     own_address::own_address,
     proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
-    redial::{dial_lan_members, redial, rejoin_host},
+    redial::{dial_lan_members, redial},
     service::Discovery,
     slots::{Slots, Verified},
     timers,
@@ -35,6 +36,7 @@ use crate::{
         token_bucket::TokenBucket,
     },
     dht::{Effort, Found, Urgency},
+    gossip::NeighborKind,
     peers::{Attempts, DialPriority},
     stats::FoundBy,
     transport::Poller,
@@ -66,8 +68,7 @@ pub(crate) struct DiscoveryDriver {
     joins: FuturesUnordered<BoxFuture<'static, Option<EndpointId>>>,
     /// Dials of remembered peers.
     redial: OptionFuture<BoxFuture<'static, ()>>,
-    /// A leaf's dials of the host that it has lost.
-    rejoin_host: OptionFuture<BoxFuture<'static, ()>>,
+    contacts: Contacts,
     /// Dials of members on the local network.
     nearby: OptionFuture<BoxFuture<'static, ()>>,
     own_address: BoxStream<'static, ()>,
@@ -92,6 +93,7 @@ impl DiscoveryDriver {
             slots: Slots::new(context.keys.clone(), Instant::now()),
             own_address: own_address(context.addresses.as_ref(), config.address_hints(), wait),
             nearby: Some(dial_lan_members(discovery.clone()).boxed()).into(),
+            contacts: Contacts::new(discovery.clone()),
             discovery,
             timer: Timer::after(Duration::ZERO),
             poller: None,
@@ -102,7 +104,6 @@ impl DiscoveryDriver {
             store: None.into(),
             joins: FuturesUnordered::new(),
             redial: None.into(),
-            rejoin_host: None.into(),
             budget: TokenBucket::new(HASHES_PER_SECOND, HASH_BURST, Instant::now()),
             rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
@@ -126,13 +127,16 @@ impl DiscoveryDriver {
             }
             Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.unreachable(peer)),
             Some(()) = &mut self.redial => self.redial = None.into(),
-            Some(()) = &mut self.rejoin_host => self.rejoin_host = None.into(),
+            () = self.contacts.step() => {}
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = &mut self.witness_join => {
                 self.witness_join = None.into();
                 self.tracker.set_searching(self.now(), false);
             }
-            () = self.discovery.named.notified() => self.finder.members_named(&self.discovery.context),
+            () = self.discovery.named.notified() => {
+                self.finder.members_named(&self.discovery.context);
+                self.contacts.plan();
+            }
             () = self.finder.lan_responded(&self.discovery.context) => {}
             Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
             () = poll_fn(|cx| self.steps.poll(cx)), if !self.tracker.is_paused() => {}
@@ -156,7 +160,7 @@ impl DiscoveryDriver {
         self.store = None.into();
         self.joins.clear();
         self.redial = None.into();
-        self.rejoin_host = None.into();
+        self.contacts.cancel();
         self.input(Input::Paused);
     }
 
@@ -164,6 +168,8 @@ impl DiscoveryDriver {
     pub(crate) fn resume(&mut self) {
         self.finder.restart(&self.discovery.context);
         self.input(if self.tracker.is_paused() { Input::Resumed } else { Input::NetworkChanged });
+        self.contacts.cancel();
+        self.contacts.plan();
         self.redial();
     }
 
@@ -204,25 +210,24 @@ impl DiscoveryDriver {
     }
 
     /// The same change has been applied to the topic's membership.
-    pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool) {
+    pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool, kind: NeighborKind) {
         tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "neighbor {}", if is_neighbor { "up" } else { "down" });
-        let was_hosted = self.tracker.is_hosted();
         if is_neighbor {
             self.discovery.joins.neighbor_up(peer);
             self.read_epoch();
-            self.tracker.add_neighbor(self.now(), *peer.as_bytes(), self.discovery.membership.kind_of(peer));
+            self.tracker.add_neighbor(self.now(), *peer.as_bytes(), kind);
+            self.contacts.add_neighbor(*peer, kind);
         } else {
             self.input(Input::NeighborDown(*peer.as_bytes()));
+            self.contacts.remove_neighbor(peer);
         }
         if self.discovery.redial_policy().is_some() && self.discovery.membership.has_neighbors() {
             self.redial();
         }
-        if self.tracker.is_hosted() {
-            self.rejoin_host = None.into();
-        } else if was_hosted && !self.tracker.is_paused() {
-            let rejoin = timeout(timers::REJOIN_TIMEOUT, rejoin_host(self.discovery.clone(), *peer));
-            self.rejoin_host = Some(rejoin.map(drop).boxed()).into();
-        }
+    }
+
+    pub(crate) fn set_keepers(&mut self, keepers: &[KnownKeeper]) {
+        self.contacts.set_keepers(keepers);
     }
 
     /// The gossip layer has dropped messages.

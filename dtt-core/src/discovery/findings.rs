@@ -35,6 +35,16 @@ pub(crate) struct Findings {
     members: Vec<(PeerId, Origin)>,
 }
 
+/// What delivery tells discovery in return: an entry of the directory of keepers.
+#[derive(Debug, Clone)]
+pub(crate) struct KnownKeeper {
+    pub(crate) id: PeerId,
+    /// In the encoding of gossip.
+    pub(crate) address: Vec<u8>,
+    /// False if this node has lost it other than by eviction, or if a member has failed to dial it.
+    pub(crate) is_reachable: bool,
+}
+
 impl Findings {
     pub(crate) fn add(&mut self, member: PeerId, origin: Origin) {
         let is_known = self.members.iter().any(|(known, _)| *known == member);

@@ -1,6 +1,6 @@
 //! How a topic finds members, and how they find it.
 //!
-//! It owns the topic's DHT records, cached peers, multicast DNS and unanswered joins, and explains why a topic is isolated. `proto` is the
+//! It owns the topic's DHT records, contacts, cached peers, multicast DNS and unanswered joins, and explains why a topic is isolated. `proto` is the
 //! state machine, and `driver` runs it.
 
 #[cfg(feature = "net")]
@@ -9,6 +9,8 @@ mod announce;
 mod clock_skew;
 #[cfg(feature = "net")]
 mod connector;
+#[cfg(feature = "net")]
+mod contacts;
 #[cfg(feature = "net")]
 mod context;
 #[cfg(feature = "net")]

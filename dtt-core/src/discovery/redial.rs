@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Peers that are dialed at a time.
-const PARALLEL_DIALS: usize = 2;
+pub(super) const PARALLEL_DIALS: usize = 2;
 /// A topic with fewer neighbors joins every member on the local network. A managed one also goes on dialing cached peers.
 const MIN_NEIGHBORS: usize = 3;
 /// After the first round, so many of the newest peers of a kind are proposed again, and as many of the others. Most programs have another
@@ -30,7 +30,9 @@ const RETRIED_PEERS: usize = 2;
 /// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has enough neighbors.
 pub(crate) async fn redial(discovery: Arc<Discovery>) {
     let context = &discovery.context;
-    let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
+    if context.addresses.is_none() || context.connector.is_none() {
+        return;
+    }
     let (permits, mut rounds, mut is_first) = (Semaphore::new(PARALLEL_DIALS), None, true);
     let mut delays = 0;
     while lacks_neighbors(&discovery) {
@@ -46,28 +48,8 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
         }
         let is_empty = peers.is_empty();
         let (discovery, permits) = (&discovery, &permits);
-        let propose = |(peer, found_by): (EndpointAddr, FoundBy)| async move {
-            if !peer.is_empty() {
-                addresses.may_be_at(peer.clone());
-            }
-            connector.peers().due(peer.id).await;
-            let _permit = permits.acquire().await;
-            let id = peer.id;
-            let connects = dial(discovery, peer, found_by).await;
-            let is_wanted = match discovery.redial_policy() {
-                Some(policy) => {
-                    connects
-                        && policy.admits(id).await
-                        && lacks_neighbors(discovery)
-                        && !discovery.membership.has_neighbor(&id)
-                }
-                None => connects,
-            };
-            if is_wanted {
-                join_dialed(discovery, id, found_by).await;
-            }
-            connects
-        };
+        let propose =
+            |(peer, found_by)| join_when_due(discovery, permits, peer, found_by, || lacks_neighbors(discovery));
         let (mut joins, mut has_connected) = (peers.into_iter().map(propose).collect::<FuturesUnordered<_>>(), false);
         while let Some(is_connected) = joins.next().await {
             if !lacks_neighbors(discovery) {
@@ -108,18 +90,33 @@ fn candidates(discovery: &Discovery, all: bool) -> Vec<(EndpointAddr, FoundBy)> 
     nearby.chain(given).chain(known).collect()
 }
 
-/// Joins a leaf's last host again and again. Other leaves that have lost the same host may become its neighbors, which ends [`redial`].
-pub(super) async fn rejoin_host(discovery: Arc<Discovery>, host: EndpointId) {
-    let Some(connector) = &discovery.context.connector else { return };
-    let mut rounds = None;
-    loop {
-        let round = Attempts::after(rounds);
-        sleep_until(round.next(DialPriority::Cached)).await;
-        connector.peers().due(host).await;
-        let has_connected = join(&discovery, host.into(), FoundBy::Remembered).await;
-        // The peer table has the backoff after a dial that has failed.
-        rounds = has_connected.then_some(round);
+/// Like [`join`], after the peer's backoff. A managed topic first checks that the peer is a member, and then whether it is still wanted.
+pub(super) async fn join_when_due(
+    discovery: &Arc<Discovery>,
+    permits: &Semaphore,
+    peer: EndpointAddr,
+    found_by: FoundBy,
+    is_still_wanted: impl Fn() -> bool,
+) -> bool {
+    let context = &discovery.context;
+    let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return false };
+    let id = peer.id;
+    if !peer.is_empty() {
+        addresses.may_be_at(peer.clone());
     }
+    connector.peers().due(id).await;
+    let _permit = permits.acquire().await;
+    if !dial(discovery, peer, found_by).await {
+        return false;
+    }
+    let is_wanted = match discovery.redial_policy() {
+        Some(policy) => policy.admits(id).await && is_still_wanted(),
+        None => true,
+    };
+    if is_wanted {
+        join_dialed(discovery, id, found_by).await;
+    }
+    true
 }
 
 /// The newest peers, and some of the others.

@@ -29,6 +29,7 @@ use crate::{
     gossip::Membership,
     stats::{FoundBy, TopicCounters},
     transport::duplicate_key::DuplicateKey,
+    wire::v2::Ticket,
 };
 
 /// What a managed topic adds to the dials of cached peers. Such a topic goes on dialing until it has several neighbors.
@@ -52,6 +53,8 @@ pub(crate) struct Discovery {
     pub(super) joins: Joins,
     /// Notified when the program has named members.
     pub(super) named: Notify,
+    /// The members that it has named first.
+    ticket_members: OnceLock<Vec<EndpointAddr>>,
     clock_skew: Arc<ClockSkew>,
     redial_policy: OnceLock<Weak<dyn RedialPolicy>>,
 }
@@ -66,6 +69,7 @@ impl Discovery {
             counters,
             search: Search::default(),
             named: Notify::new(),
+            ticket_members: OnceLock::new(),
             clock_skew: Arc::default(),
             redial_policy: OnceLock::new(),
         }
@@ -80,12 +84,22 @@ impl Discovery {
         self.redial_policy.get()?.upgrade()
     }
 
+    /// The members in the ticket. If that names none, those of the first call of `join_peers` take their place.
+    pub(super) fn ticket_members(&self) -> &[EndpointAddr] {
+        self.ticket_members.get().map_or(&[], Vec::as_slice)
+    }
+
     /// Joins peers that the program names. Unanswered joins are repeated until `token` is canceled.
     pub(crate) async fn join_peers(
         self: &Arc<Self>,
         peers: Vec<EndpointAddr>,
         token: &CancellationToken,
     ) -> Result<()> {
+        let others = peers.iter().filter(|peer| *peer.id.as_bytes() != self.context.me());
+        let others: Vec<_> = others.take(Ticket::MAX_NODES).cloned().collect();
+        if !others.is_empty() {
+            self.ticket_members.get_or_init(|| others);
+        }
         let mut ids = Vec::new();
         for peer in peers {
             ids.push(peer.id);

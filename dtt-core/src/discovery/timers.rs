@@ -79,8 +79,12 @@ pub(super) const PARTITION_WINDOW: Duration = Duration::from_secs(8);
 pub(super) const PARTITION_NEIGHBOR_AGE: Duration = Duration::from_secs(45);
 /// The interval between attempts to rejoin one of them, plus as much jitter.
 pub(super) const REJOIN_INTERVAL: Duration = Duration::from_secs(20);
-/// The attempts end after this time.
+/// The attempts end after this time, and a node with neighbors dials its contacts more rarely.
 pub(super) const REJOIN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// The delay before each attempt on a contact.
+pub(super) const CONTACT_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(60));
+/// Contacts that stay away end up sharing about one dial in this time.
+pub(super) const GONE_CONTACT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// A node without a stable neighbor rejoins the last one after this time, plus as much jitter.
 pub(super) const LAST_NEIGHBOR_RETRY_DELAY: Duration = Duration::from_secs(2);
 

@@ -486,6 +486,7 @@ impl GossipDriver {
         self.inbox.neighborhood.send_if_modified(|it| {
             let before = (it.must_forward, it.is_refused);
             (it.must_forward, it.is_refused) = state;
+            self.overlay.refusals().clone_into(&mut it.refusals);
             before != state
         });
     }

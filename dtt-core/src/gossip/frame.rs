@@ -17,9 +17,15 @@ use crate::{
 /// The first byte of PlumTree's messages.
 const PLUMTREE_TAG: u8 = 1;
 
-/// The bytes that state a role. Releases 5 and 6 read only the first one, and only in a join. Earlier ones read neither.
-const ROLES: [(&[u8], Role); 4] =
-    [(&[0, 0], Role::Member), (&[1, 0], Role::Leaf), (&[1, 1], Role::ReadingLeaf), (&[1], Role::EarlierLeaf)];
+/// The bytes that state a role. Releases 5 and 6 read only the first one, and only in a join. Release 7 reads two, and those before 5 none.
+const ROLES: [(&[u8], Role); 6] = [
+    (&[0, 0, 1], Role::Keeper),
+    (&[0, 0, 0], Role::Member),
+    (&[0, 0], Role::EarlierMember),
+    (&[1, 0], Role::Leaf),
+    (&[1, 1], Role::ReadingLeaf),
+    (&[1], Role::EarlierLeaf),
+];
 
 const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
 

@@ -48,6 +48,11 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
         false
     }
 
+    /// Whether a member has answered this leaf's last join with a refusal.
+    fn has_refused(&self, _member: &EndpointId) -> bool {
+        false
+    }
+
     /// The present neighbors, after events were dropped. `None` if the layer does not say.
     fn resync(&self) -> BoxFuture<'static, Option<HashSet<EndpointId>>> {
         std::future::ready(None).boxed()
@@ -65,6 +70,10 @@ impl TopicSender for Sender {
 
     fn is_refused(&self) -> bool {
         self.neighborhood.borrow().is_refused
+    }
+
+    fn has_refused(&self, member: &EndpointId) -> bool {
+        self.neighborhood.borrow().refusals.contains(member)
     }
 
     fn broadcast(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<()>> {

@@ -49,6 +49,7 @@ pub(crate) use self::{
     hyparview::{MAX_LEAVES, Role},
     membership::{Membership, TopicSender},
     neighborhood::Neighborhood,
+    peer_data::decode_address,
     service::Gossip,
     validation::{Candidate, Validator, Validity},
 };

@@ -9,7 +9,19 @@ pub(crate) enum NeighborKind {
     Member,
     /// It has taken this node as its leaf.
     Host,
+    /// A host of release 7. It delays presence records for a leaf that subscribes late.
+    EarlierHost,
     /// A leaf that takes no messages.
     Leaf,
     ReadingLeaf,
+}
+
+impl NeighborKind {
+    pub(crate) fn is_host(self) -> bool {
+        matches!(self, Self::Host | Self::EarlierHost)
+    }
+
+    pub(crate) fn is_leaf(self) -> bool {
+        matches!(self, Self::Leaf | Self::ReadingLeaf)
+    }
 }

@@ -14,6 +14,8 @@ pub(crate) struct Neighborhood {
     pub(crate) must_forward: bool,
     /// Whether this leaf has found only members without room for it.
     pub(crate) is_refused: bool,
+    /// The members that have answered this leaf's last joins with a refusal.
+    pub(crate) refusals: Vec<EndpointId>,
 }
 
 impl Neighborhood {

@@ -62,6 +62,10 @@ pub(crate) fn decode(id: EndpointId, data: &PeerData) -> (Option<EndpointAddr>, 
     ((!address.is_empty()).then_some(address), address_ranking::of_peer(hints, MAX_ADDRESSES))
 }
 
+pub(crate) fn decode_address(id: EndpointId, data: &[u8]) -> Option<EndpointAddr> {
+    decode(id, &PeerData::new(data.to_vec())).0
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

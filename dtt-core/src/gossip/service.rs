@@ -124,7 +124,7 @@ impl Gossip {
 
     /// Adds a member's encoded addresses to the address book.
     pub(crate) fn learn(&self, peer: EndpointId, address: &[u8]) {
-        let (address, _) = peer_data::decode(peer, &PeerData::new(address.to_vec()));
+        let address = peer_data::decode_address(peer, address);
         address.into_iter().for_each(|address| self.0.common.addresses.learn_second_hand(address));
     }
 

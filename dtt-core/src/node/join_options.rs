@@ -23,7 +23,8 @@ pub struct JoinOptions {
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(crate) has_accents: bool,
     pub(crate) access: Sources,
-    pub(crate) is_outbox: bool,
+    /// Options that apply only if the topic turns out to have `delivery.publish_only`.
+    pub(crate) leaf_options: Options,
 }
 
 impl JoinOptions {
@@ -88,13 +89,6 @@ impl JoinOptions {
     /// member that knows of every removal. With its own id, a node goes on without a list.
     pub fn access_source(mut self, member: EndpointId) -> Self {
         self.access.member = Some(member);
-        self
-    }
-
-    /// Not for programs: with `delivery.publish_only`, the command's log takes no messages of others until it is read.
-    #[doc(hidden)]
-    pub fn outbox(mut self) -> Self {
-        self.is_outbox = true;
         self
     }
 

@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     base::{
+        ids::PeerId,
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
@@ -50,7 +51,10 @@ impl Presence {
             if is_wanted && own_address.is_none() {
                 own_address = Some(record_address(&gossip, &subscriptions.control.auth, policy));
             } else if !is_wanted {
-                (own_address, subscriptions.reading) = (None, SelectAll::new());
+                own_address = None;
+            }
+            if !is_wanted || self.lock().is_quiet() {
+                subscriptions.reading = SelectAll::new();
                 subscriptions.leases.clear();
             }
             let mut events = Vec::new();
@@ -69,6 +73,9 @@ impl Presence {
                     Output::Changed(member) => events.extend(to_member(&member).map(Event::MemberChanged)),
                     Output::Left(member) => events.extend(to_member(&member).map(Event::MemberLeft)),
                 }
+            }
+            for (member, record) in self.lock().take_returned() {
+                subscriptions.send_back(&member, record);
             }
             if !events.is_empty() {
                 subscribers.publish(&events);
@@ -155,6 +162,13 @@ impl Subscriptions {
             stream::iter(first).chain(records).map(Read::Record).chain(end.into_stream())
         };
         self.reading.push(read.flatten_stream().map(move |read| (peer, read)).boxed());
+    }
+
+    fn send_back(&self, member: &PeerId, record: Bytes) {
+        if let Some(lease) = EndpointId::from_bytes(member).ok().and_then(|member| self.leases.get(&member)) {
+            // If the subscription has ended, the next one shows the difference again.
+            let _ = lease.send(record);
+        }
     }
 
     /// A subscription has ended. It begins again if the records are still wanted: a neighbor that closes the topic and joins it again may

@@ -184,7 +184,7 @@ impl Presence {
         let number = self.update(|members, now| members.begins_to_read(now, *peer.as_bytes(), wanted));
         let changed = self.changed.subscribe();
         let reading = Reading { presence: self, number };
-        stream::unfold((reading, more, changed), |(reading, mut more, mut changed)| async move {
+        stream::unfold((reading, more, changed), move |(reading, mut more, mut changed)| async move {
             loop {
                 changed.mark_unchanged();
                 let (presence, number) = (&reading.presence, reading.number);
@@ -203,15 +203,20 @@ impl Presence {
                 tokio::select! {
                     _ = changed.changed() => {}
                     () = sleep_until(presence.instant(later)) => {}
-                    added = more.next() => {
-                        let wanted = Duration::from_millis(u64::from_le_bytes(added??.as_ref().try_into().ok()?));
-                        presence.update(|members, now| members.goes_on_reading(now, number, wanted));
-                    }
+                    frame = more.next() => presence.take_follow_up(peer, number, frame??),
                 }
             }
         })
         .flatten()
         .boxed()
+    }
+
+    /// A reader renews its lease, or returns a record of this node that differs from the one that it was sent.
+    fn take_follow_up(&self, peer: EndpointId, reader: u64, frame: Bytes) {
+        self.update(|members, now| match frame.as_ref().try_into() {
+            Ok(lease) => members.goes_on_reading(now, reader, Duration::from_millis(u64::from_le_bytes(lease))),
+            Err(_) => drop(members.take(now, *peer.as_bytes(), frame)),
+        });
     }
 }
 

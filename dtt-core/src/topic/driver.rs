@@ -76,6 +76,9 @@ impl Driver {
                     SearchEvent::Ended { distant_witness } => self.discovery.search_ended(distant_witness),
                 }
             }
+            if let Some(keepers) = self.inbound.take_known_keepers() {
+                self.discovery.set_keepers(keepers);
+            }
             self.discovery.execute(|state| subscribers.publish(&[Event::StateChanged(state)]));
             if let Some(findings) = self.discovery.take_findings() {
                 self.inbound.set_findings(findings);
@@ -152,8 +155,9 @@ impl Driver {
             match event {
                 Event::NeighborUp(peer) | Event::NeighborDown(peer) => {
                     let is_neighbor = matches!(event, Event::NeighborUp(_));
-                    self.inbound.neighbor_changed(peer, is_neighbor);
-                    self.discovery.neighbor_changed(peer, is_neighbor);
+                    let kind = self.parts.membership.kind_of(peer);
+                    self.inbound.neighbor_changed(peer, is_neighbor, kind);
+                    self.discovery.neighbor_changed(peer, is_neighbor, kind);
                 }
                 Event::Lagged(_) => self.discovery.lagged(),
                 _ => {}

@@ -32,7 +32,6 @@ use crate::{
     dht::Dht,
     discovery::{Context, Keys, MessageHash, TopicState},
     events::{Events, Keep, Queue, Status},
-    gossip::NeighborKind,
     stats::{DhtHealth, TopicStats},
     transport::address_ranking,
     wire::{TopicId, v2::Ticket},
@@ -207,9 +206,7 @@ impl Topic {
             None => ticket,
         };
         let Some(book) = self.context().addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
-        let is_full_member = |neighbor: &EndpointId| {
-            matches!(self.inner.parts.membership.kind_of(neighbor), NeighborKind::Member | NeighborKind::Host)
-        };
+        let is_full_member = |neighbor: &EndpointId| !self.inner.parts.membership.kind_of(neighbor).is_leaf();
         let mut neighbors: Vec<_> = self
             .neighbors()
             .into_iter()

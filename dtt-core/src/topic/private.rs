@@ -19,9 +19,9 @@ use crate::{
     access::{Access, AccessState},
     base::{error::Result, sync_report::SyncOutcome, task, time::timeout},
     delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent},
-    discovery::findings::Findings,
+    discovery::findings::{Findings, KnownKeeper},
     events::Event,
-    gossip::Role,
+    gossip::{NeighborKind, Role},
     peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
     presence::Presence,
     requests::{Balancer, RequestServer},
@@ -44,7 +44,7 @@ impl Version for TopicKeys {
 
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
-    let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources, is_outbox } = node;
+    let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources } = node;
     let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
     let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
     let (admission, waiting) = Admission::new();
@@ -66,7 +66,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         publisher.check_session(config.timeouts().broadcast_timeout());
     }
     let delivery = publisher.delivery.clone();
-    if config.delivery().publish_only() && (delivery.log.is_none() || is_outbox) {
+    if config.delivery().publish_only() && (delivery.log.is_none() || config.log().outbox()) {
         delivery.replica().defer_reading();
     }
     let presence = Arc::new(Presence::new(topic, key.clone(), delivery.replica().own().session));
@@ -98,6 +98,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let ((sender, events), handlers) = (or_close(subscribed, delivery.log.as_ref()).await?, private.handlers);
 
     sender.set_role(match config.delivery().publish_only() {
+        false if delivery.log.is_some() => Role::Keeper,
         false => Role::Member,
         true if delivery.replica().takes_messages() => Role::ReadingLeaf,
         true => Role::Leaf,
@@ -223,7 +224,8 @@ impl Inbound for Drivers {
         self.delivery.neighbor_changed(peer, is_neighbor);
     }
 
-    fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
+    fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool, kind: NeighborKind) {
+        self.presence.lock().set_host(*peer.as_bytes(), is_neighbor && kind == NeighborKind::Host);
         self.presence.neighbor(peer, is_neighbor);
     }
 
@@ -237,6 +239,10 @@ impl Inbound for Drivers {
 
     fn set_findings(&self, findings: &Findings) {
         self.delivery.set_findings(findings);
+    }
+
+    fn take_known_keepers(&mut self) -> Option<&[KnownKeeper]> {
+        self.delivery.take_known_keepers()
     }
 
     fn take_search_events(&mut self) -> Vec<SearchEvent> {

@@ -17,9 +17,12 @@ use crate::{
     access::Sources,
     base::{error::Result, sync_report::SyncOutcome},
     delivery::{Outbox, SearchEvent},
-    discovery::{KeySchedule, findings::Findings},
+    discovery::{
+        KeySchedule,
+        findings::{Findings, KnownKeeper},
+    },
     events::Event,
-    gossip::{Gossip, TopicSender},
+    gossip::{Gossip, NeighborKind, TopicSender},
     requests::Windows,
     stats::TopicStats,
 };
@@ -39,8 +42,6 @@ pub(crate) struct NodeServices {
     /// Whether the program has given the node its key.
     pub(crate) has_lasting_key: bool,
     pub(crate) access_sources: Sources,
-    /// See [`crate::JoinOptions::outbox`].
-    pub(crate) is_outbox: bool,
 }
 
 /// A gossip subscription, with a version's two halves on top.
@@ -103,7 +104,7 @@ pub(crate) trait Inbound: Send {
     fn neighbor_changing(&self, _peer: &EndpointId, _is_neighbor: bool) {}
 
     /// The same change has been applied to the topic's membership.
-    fn neighbor_changed(&self, _peer: &EndpointId, _is_neighbor: bool) {}
+    fn neighbor_changed(&self, _peer: &EndpointId, _is_neighbor: bool, _kind: NeighborKind) {}
 
     /// Whether a former neighbor lacks the present secret.
     fn is_former_member(&self, _peer: &EndpointId) -> bool {
@@ -113,6 +114,11 @@ pub(crate) trait Inbound: Send {
     fn set_paused(&mut self, _is_paused: bool) {}
 
     fn set_findings(&self, _findings: &Findings) {}
+
+    /// `None` if nothing has changed since the last call.
+    fn take_known_keepers(&mut self) -> Option<&[KnownKeeper]> {
+        None
+    }
 
     fn take_search_events(&mut self) -> Vec<SearchEvent> {
         Vec::new()

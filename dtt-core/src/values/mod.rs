@@ -10,8 +10,6 @@ mod client;
 mod control;
 #[cfg(feature = "net")]
 mod driver;
-#[cfg(feature = "net")]
-mod filter;
 mod proto;
 #[cfg(feature = "net")]
 mod removal;
@@ -29,10 +27,7 @@ mod watch;
 #[cfg(feature = "fuzzing")]
 pub use self::proto::play;
 #[cfg(feature = "net")]
-pub(crate) use self::{
-    filter::{Filter, check_key},
-    service::Values,
-};
+pub(crate) use self::service::Values;
 #[cfg(feature = "net")]
 pub use self::{
     value::{SetOptions, Value},

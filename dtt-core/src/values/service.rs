@@ -16,8 +16,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    filter::Filter,
-    proto::{Answer, Change, Effect, Goal, Handle, Machine, Report, TableFull},
+    proto::{Answer, Change, Effect, Goal, Handle, Interest, Machine, Report, TableFull},
     value::Value,
     watch::{ValueWatch, Watches},
 };
@@ -30,11 +29,14 @@ use crate::{
         time::timeout,
     },
     config::TopicConfig,
-    delivery::{Delivery, Purpose, Stamp},
+    delivery::{Delivery, OpenLink, Purpose, Stamp},
     events::Keep,
     stats::TopicStats,
     store::{RowState, ValueRow},
-    wire::v2::values::{KeyHash, Record, Role, Write, hash_key},
+    wire::v2::{
+        filter::Filter,
+        values::{KeyHash, Record, Role, Write, hash_key},
+    },
 };
 
 #[derive(Debug)]
@@ -61,13 +63,20 @@ struct State {
 
 impl Values {
     pub(crate) fn new(delivery: Arc<Delivery>, key: SigningKey, config: &TopicConfig) -> Arc<Self> {
-        let follows = !config.delivery().publish_only();
+        let is_leaf = config.delivery().publish_only();
+        // The options have been validated.
+        let filters: Vec<Filter> = config.values().keys().iter().flat_map(|text| Filter::parse(text)).collect();
+        let interest = match is_leaf {
+            false => Interest::All,
+            true if filters.is_empty() => Interest::OwnKeys,
+            true => Interest::Filtered(filters),
+        };
         let role = match delivery.log {
-            _ if !follows => Role::Passive,
+            _ if is_leaf => Role::Passive,
             Some(_) => Role::Keeper,
             None => Role::Member,
         };
-        let machine = Machine::new(config.values().size() as u64, role, follows);
+        let machine = Machine::new(config.values().size() as u64, role, interest);
         let state = State { machine, watches: Watches::default(), wakeups: BTreeMap::new() }.into();
         let values = Self {
             state,
@@ -94,6 +103,7 @@ impl Values {
             }
             for effect in machine.take_effects() {
                 match (effect, &self.delivery.log) {
+                    (Effect::Notify(change), _) if !machine.shows(&change.record) => {}
                     (Effect::Notify(change), _) => readers.extend(watches.publish(&change)),
                     (Effect::Report(report), _) => self.report(report),
                     (Effect::Put(row), Some(log)) => log.values().put(row),
@@ -125,6 +135,7 @@ impl Values {
     fn report(&self, report: Report) {
         self.delivery.update(|replica| match report {
             Report::Reconciled { peer, generation, round } => replica.values_reconciled(peer, generation, round),
+            Report::Filtered { peer, generation } => replica.values_filtered(peer, generation),
             Report::WatchEnded { peer, generation } => replica.values_watch_ended(peer, generation),
             Report::Demand(demand) => replica.set_demand(demand),
         });
@@ -145,6 +156,9 @@ impl Values {
             machine.set_role(if log.is_failing() { Role::Passive } else { self.role });
             let rows = log.values().take_loaded();
             if !rows.is_empty() {
+                for row in rows.iter().filter(|row| row.record.author() == *self.key.verifying_key().as_bytes()) {
+                    machine.note_own_key(row.record.key_hash());
+                }
                 machine.load(rows);
                 self.review(machine);
             }
@@ -165,7 +179,7 @@ impl Values {
     // Reading
 
     pub(crate) fn get(&self, key: &str) -> Option<Value> {
-        self.read(|machine| machine.get(&hash_key(key)).cloned())
+        self.read(|machine| machine.get(&hash_key(key)).filter(|record| machine.shows(record)).cloned())
             .filter(Record::has_content)
             .and_then(|it| Value::of(&it))
     }
@@ -175,7 +189,20 @@ impl Values {
         records.iter().filter_map(Value::of).map(|value| (value.key.clone(), value)).collect()
     }
 
-    /// The program reads values, so the node keeps the whole table from now on.
+    /// Fails if `values.keys` excludes all that a filter could match. The program would otherwise wait in vain.
+    pub(crate) fn check_filter(&self, filter: &Filter) -> Result<()> {
+        self.read(|machine| {
+            let Interest::Filtered(keys) = machine.interest() else { return Ok(()) };
+            let is_own_match = |record: &Record| filter.matches(record.key()) && machine.shows(record);
+            if keys.iter().any(|key| key.overlaps(filter)) || machine.records().any(is_own_match) {
+                return Ok(());
+            }
+            let keys = keys.iter().map(Filter::as_str).collect::<Vec<_>>().join(",");
+            Err(Error::argument("filter", format!("{:?} matches nothing within values.keys={keys}", filter.as_str())))
+        })
+    }
+
+    /// The program reads values, so the node follows them from now on.
     fn follow(&self) {
         self.update(|machine| {
             machine.follow();
@@ -208,13 +235,13 @@ impl Values {
             }
             Answer::Unsupported => Err(unsupported()),
             Answer::Done | Answer::Stranded => {
-                self.has_caught_up.store(true, Ordering::SeqCst);
+                self.has_caught_up.store(self.read(|machine| *machine.interest() == Interest::All), Ordering::SeqCst);
                 Ok(())
             }
         }
     }
 
-    /// Waits for a catch-up, in which a node that does not follow the table fetches only `key`.
+    /// Waits for a catch-up, in which a node that does not follow the whole table looks `key` up.
     async fn ask_sources(&self, key: Option<KeyHash>, purpose: Purpose) -> (Answer, SyncOutcome) {
         self.follow_log();
         // Under one lock, so that no round bears this stamp without fetching this key.
@@ -242,12 +269,23 @@ impl Values {
         if is_known || self.has_caught_up.load(Ordering::SeqCst) {
             return Ok(());
         }
-        let (answer, outcome) = self.ask_sources(Some(key), Purpose::Write).await;
+        let may_go_by_clock = self.role == Role::Passive && self.read(Machine::has_written);
+        let (answer, outcome) = tokio::select! {
+            biased;
+            () = self.until_without_host(), if may_go_by_clock => return Ok(()),
+            answered = self.ask_sources(Some(key), Purpose::Write) => answered,
+        };
         if answer == Answer::Unsupported {
             return Err(unsupported());
         }
         self.has_caught_up.fetch_or(outcome == SyncOutcome::Complete && self.role != Role::Passive, Ordering::SeqCst);
         Ok(())
+    }
+
+    async fn until_without_host(&self) {
+        let is_host = |link: &OpenLink| link.is_neighbor && !link.kind.is_leaf();
+        // The sender lives as long as `self`.
+        let _ = self.delivery.links.subscribe().wait_for(|view| !view.links.iter().any(is_host)).await;
     }
 
     /// Signs a write, and hands it to the log and the watchers. After an error, nothing has changed.
@@ -276,8 +314,10 @@ impl Values {
     /// Waits until this node has caught up, and each of its writes is confirmed or stranded.
     pub(crate) async fn sync(&self) -> SyncOutcome {
         let catch_up = async {
-            if self.read(Machine::follows) {
+            if self.read(|machine| *machine.interest() != Interest::OwnKeys) {
                 self.ask_sources(None, Purpose::Sync).await
+            } else if self.read(Machine::has_written) {
+                (self.refresh().await, SyncOutcome::Complete)
             } else {
                 (Answer::Done, SyncOutcome::Complete)
             }
@@ -292,6 +332,14 @@ impl Values {
             outcome = outcome.and(SyncOutcome::TableFull);
         }
         outcome
+    }
+
+    /// Fetches what other members have written to this leaf's own keys. Unlike a catch-up, it dials nobody.
+    async fn refresh(&self) -> Answer {
+        self.follow_links();
+        // Under one lock, so that the machine gets the stamps in their order.
+        let number = self.update(|machine| machine.begin_call(Goal::Refresh(self.delivery.replica().stamp())));
+        self.answer_of(&OpenCall { values: self, number }).await
     }
 
     pub(crate) fn are_writes_stored(&self) -> Option<bool> {
@@ -346,10 +394,11 @@ impl Values {
 }
 
 fn present(machine: &Machine, filter: &Filter) -> Vec<Record> {
+    let is_present = |record: &&Record| record.has_content() && machine.shows(record);
     if let Some(key) = filter.only_key() {
-        return machine.get(&key).filter(|record| record.has_content()).cloned().into_iter().collect();
+        return machine.get(&hash_key(key)).filter(is_present).cloned().into_iter().collect();
     }
-    machine.records().filter(|record| record.has_content() && filter.matches(record.key())).cloned().collect()
+    machine.records().filter(|record| is_present(record) && filter.matches(record.key())).cloned().collect()
 }
 
 fn unsupported() -> Error {

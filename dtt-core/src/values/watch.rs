@@ -11,11 +11,17 @@ use std::{
 use futures_util::Stream;
 
 use super::{
-    filter::Filter,
     proto::{Change, MergingQueue},
     value::Value,
 };
-use crate::{base::sync::Unpoisoned, events::Keep, wire::v2::values::KeyHash};
+use crate::{
+    base::sync::Unpoisoned,
+    events::Keep,
+    wire::v2::{
+        filter::Filter,
+        values::{KeyHash, hash_key},
+    },
+};
 
 /// The present values that match a filter, and then their changes: see [`crate::Topic::watch`].
 ///
@@ -126,7 +132,7 @@ impl Watches {
             self.sweep();
         }
         self.additions_until_sweep -= 1;
-        self.queues.entry(queue.filter.only_key()).or_default().push(Arc::downgrade(&queue));
+        self.queues.entry(queue.filter.only_key().map(hash_key)).or_default().push(Arc::downgrade(&queue));
         ValueWatch { queue, _keep: keep }
     }
 
@@ -165,7 +171,6 @@ impl Watches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::v2::values::hash_key;
 
     fn add(watches: &mut Watches, filter: &str) -> ValueWatch {
         watches.add(Filter::parse(filter).unwrap(), std::iter::empty(), Arc::new(()))

@@ -37,6 +37,8 @@ pub enum Kind {
     Proxy,
     /// Ids of nodes with commas between them, or `none`.
     Ids,
+    /// Filters of retained values with commas between them, or `none`.
+    Filters,
 }
 
 impl Kind {
@@ -54,6 +56,7 @@ impl Kind {
             Kind::Relays => "word, or list of URLs",
             Kind::Sockets => "list of address:port",
             Kind::Ids => "list of node ids",
+            Kind::Filters => "list of filters",
             Kind::Path => "path",
             Kind::Proxy => "word, or URL",
         }

@@ -14,7 +14,10 @@ use super::{
     kind::{Choice, Kind, Limits},
     text::{parse_size, parse_time, show_size, show_time, size_readings, time_readings},
 };
-use crate::base::error::shown;
+use crate::{
+    base::error::{Error, shown},
+    wire::v2::filter::{Filter, MAX_FILTERS},
+};
 
 /// How many keepers a program may name.
 const MAX_KEEPERS: usize = 8;
@@ -340,6 +343,49 @@ impl Setting for Vec<EndpointId> {
         }
         Ok(())
     }
+}
+
+/// Filters of retained values.
+impl Setting for Vec<String> {
+    const LIMITS: Limits = Limits::None;
+
+    fn kind(_: &Limits) -> Kind {
+        Kind::Filters
+    }
+
+    fn read(text: &str, _: &Limits) -> Result<Self, String> {
+        // Trimming an entry would select another key.
+        Ok(if matches!(text, DEFAULT | NONE) { Vec::new() } else { text.split(',').map(str::to_owned).collect() })
+    }
+
+    fn show(&self, _: &Limits) -> String {
+        joined(self)
+    }
+
+    fn check(&self, _: &Limits) -> Result<(), String> {
+        if self.len() > MAX_FILTERS {
+            return Err(format!("{} filters are given, {MAX_FILTERS} are possible", self.len()));
+        }
+        self.iter().try_for_each(|filter| check_filter(filter))
+    }
+}
+
+/// Also refuses the filters that would change their meaning in an option's text.
+fn check_filter(text: &str) -> Result<(), String> {
+    if let Err(Error::InvalidArgument { problem, .. }) = Filter::parse(text) {
+        let names_filter = problem.starts_with('"');
+        return Err(if names_filter { problem } else { format!("{} has {problem}", shown(text)) });
+    }
+    if text.contains(',') || text.trim() != text {
+        return Err(bad(
+            text,
+            "but a filter in this list has no comma, and no space at either end; + matches any level",
+        ));
+    }
+    if WORDS.iter().any(|word| word.eq_ignore_ascii_case(text)) {
+        return Err(bad(text, format_args!("which is a reserved word; {text}/# matches that key")));
+    }
+    Ok(())
 }
 
 /// Declares an enumeration whose values are the words of an option. Their comments are the documentation in every language. An

@@ -122,7 +122,8 @@ impl CatchUp {
         if self.is_asking() {
             // A source that has left before the targets are listed has taken its offers with it.
             let is_source = |link: &Link| link.is_keeper() || link.source_for(self.since).is_some();
-            let has_source = links.any_remote(|link| is_source(link) && self.has_answer(link));
+            let has_source =
+                links.any_remote(|link| is_source(link) && self.has_answer(link) && !link.is_filtered(self.subject()));
             if sources.is_searching || !has_source {
                 return false;
             }
@@ -142,7 +143,7 @@ impl CatchUp {
             return false;
         }
         // A round of values ends only when they are fetched.
-        if self.subject() == Subject::Values {
+        if self.subject() == Subject::Values || !index.takes_messages() {
             return true;
         }
         let links = sources.links;

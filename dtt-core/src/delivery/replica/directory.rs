@@ -3,7 +3,7 @@
 //! It has the signed advertisements with the highest versions, so merging ends and a quiet swarm sends nothing. A member that cannot
 //! reach a listed keeper marks the entry as suspected. That tells displaced keepers when they are needed again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
 
@@ -31,6 +31,8 @@ pub(super) struct Directory {
     entries: Vec<Entry>,
     /// When this node last marked each keeper as suspected.
     marked_at: BTreeMap<PeerId, Millis>,
+    /// The keepers that were neighbors, and have left or failed. Only becoming a neighbor again shows that one is back in this swarm.
+    lost: BTreeSet<PeerId>,
     /// This node's address, as it advertises it.
     pub(super) address: Vec<u8>,
 }
@@ -43,7 +45,7 @@ pub(super) struct Entry {
 
 impl Directory {
     pub(super) fn new(topic: TopicId, key: SigningKey) -> Self {
-        Self { topic, key, entries: Vec::new(), marked_at: BTreeMap::new(), address: Vec::new() }
+        Self { topic, key, entries: Vec::new(), marked_at: BTreeMap::new(), lost: BTreeSet::new(), address: Vec::new() }
     }
 
     pub(super) fn entries(&self) -> &[Entry] {
@@ -62,6 +64,21 @@ impl Directory {
     /// Those of [`Directory::others`] that no member has failed to reach.
     pub(super) fn unsuspected(&self) -> impl Iterator<Item = PeerId> {
         self.other_entries().filter(|entry| !entry.is_suspected).map(|entry| entry.advertisement.keeper)
+    }
+
+    /// The other keepers, and whether each is reachable as far as this node knows.
+    pub(super) fn reachability(&self) -> impl Iterator<Item = (&Advertisement, bool)> {
+        self.other_entries()
+            .map(|it| (&it.advertisement, !it.is_suspected && !self.lost.contains(&it.advertisement.keeper)))
+    }
+
+    pub(super) fn note_lost(&mut self, neighbor: PeerId) {
+        self.lost.insert(neighbor);
+        self.lost.retain(|peer| self.entries.iter().any(|entry| entry.advertisement.keeper == *peer));
+    }
+
+    pub(super) fn note_neighbor(&mut self, neighbor: &PeerId) {
+        self.lost.remove(neighbor);
     }
 
     fn other_entries(&self) -> impl Iterator<Item = &Entry> {

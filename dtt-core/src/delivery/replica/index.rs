@@ -59,6 +59,8 @@ pub(super) enum Interest {
     AllMessages,
     /// It is a leaf whose program has not read anything. It needs only the acknowledgments of its own messages.
     Acknowledgments,
+    /// Such a leaf takes all messages for as long as a neighbor gets them through it.
+    Forwarding,
 }
 
 /// Why missing messages are given up.
@@ -176,7 +178,7 @@ impl Index {
     }
 
     pub(super) fn takes_messages(&self) -> bool {
-        self.interest == Interest::AllMessages
+        self.interest != Interest::Acknowledgments
     }
 
     /// Whether other logs are told of a session whatever its age. An outbox tells them only of what it still has to hand over.

@@ -16,7 +16,7 @@ use crate::{
         sync_report::SyncOutcome,
     },
     events::{Gap, Message},
-    gossip::Flow,
+    gossip::{Flow, NeighborKind},
     wire::v2::{Detached, replication::WatchRequest},
 };
 
@@ -107,8 +107,7 @@ pub(crate) struct OpenLink {
     /// Changes when the link begins anew.
     pub(crate) generation: Stamp,
     pub(crate) is_neighbor: bool,
-    /// Whether the peer has taken this node as its leaf.
-    pub(crate) is_host: bool,
+    pub(crate) kind: NeighborKind,
     /// Whether the peer is no neighbor, and is in the directory of keepers or in `delivery.keepers`.
     pub(crate) is_listed: bool,
     /// Whether the peer is no neighbor, and something on this node has lately waited for it.

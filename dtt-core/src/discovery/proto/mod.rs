@@ -257,7 +257,7 @@ impl Tracker {
     }
 
     /// Whether this node is the leaf of a full member.
-    pub(super) fn is_hosted(&self) -> bool {
+    fn is_hosted(&self) -> bool {
         !self.core.hosts.is_empty()
     }
 
@@ -265,8 +265,7 @@ impl Tracker {
     pub(super) fn add_neighbor(&mut self, now: Now, peer: PeerId, kind: NeighborKind) {
         self.notice_clock_jump(now);
         let was_joined = self.is_joined();
-        let is_own_leaf = matches!(kind, NeighborKind::Leaf | NeighborKind::ReadingLeaf)
-            && !self.core.config.delivery().publish_only();
+        let is_own_leaf = kind.is_leaf() && !self.core.config.delivery().publish_only();
         let is_new = if is_own_leaf { self.core.leaves.insert(peer) } else { self.core.neighbors.add(peer, now) };
         if !is_new {
             return;
@@ -279,7 +278,7 @@ impl Tracker {
             self.merges.joined(&mut self.core, now);
             self.core.actions.push_back(Action::State(TopicState::Joined));
         }
-        if kind == NeighborKind::Host {
+        if kind.is_host() {
             self.core.hosts.insert(peer);
             self.merges.stop();
             self.lost = Lost::default();

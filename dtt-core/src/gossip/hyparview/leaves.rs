@@ -3,7 +3,7 @@
 //! An ordinary join makes five members evict a neighbor each, and those dial others. A leaf costs its host one connection, and is sent no
 //! message until it reads. Leaves become neighbors of each other only while they have no host, so that a topic of leaves alone works.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use iroh_gossip::proto::{
     Command, Event, PeerData, PeerIdentity,
@@ -25,14 +25,24 @@ pub(crate) const MAX_LEAVES: usize = 2_000;
 /// After so many refusals in a row, a leaf waits for discovery's next attempt.
 const MAX_REFUSALS: usize = 16;
 
-/// What a node states of itself in a join, and in the answer to a leaf's join. A full member of an earlier release states nothing.
+/// What a node states of itself in a join, and in the answer to a leaf's join. A full member before release 7 states nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     Member,
+    /// A full member with a log.
+    Keeper,
+    /// A full member of release 7, with or without a log.
+    EarlierMember,
     Leaf,
     ReadingLeaf,
     /// A leaf of release 5 or 6. It takes every message, and understands no refusal.
     EarlierLeaf,
+}
+
+impl Role {
+    fn is_full_member(self) -> bool {
+        matches!(self, Self::Member | Self::Keeper | Self::EarlierMember)
+    }
 }
 
 #[derive(Debug)]
@@ -40,7 +50,7 @@ pub(crate) enum Output<P> {
     Swarm(OutEvent<P>),
     /// A message that states this node's role.
     Send(P, Message<P>, Role),
-    /// It comes before the `NeighborUp` of a neighbor outside of the active view, and when a leaf begins to read.
+    /// It comes before the `NeighborUp` of a neighbor outside of the active view, and when a leaf begins or ceases to read.
     Kind(P, NeighborKind),
 }
 
@@ -51,6 +61,12 @@ pub(crate) struct Overlay<P> {
     /// `None` on a topic of protocol version 1, which has no leaves.
     role: Option<Role>,
     attached: BTreeMap<P, Attached>,
+    /// The one full member among them with which this leaf stays.
+    host: Option<P>,
+    /// The leaves among them that have another host.
+    spare_leaves: BTreeSet<P>,
+    /// The role in each unanswered join of this leaf. Its program may subscribe before the answer comes.
+    stated: BTreeMap<P, Role>,
     /// The members that have refused this leaf since discovery last proposed one.
     refusals: Vec<P>,
     /// The last member that had no room for this leaf. While that member lives, other leaves are no substitute for a host.
@@ -66,7 +82,17 @@ struct Attached {
 
 impl<P: PeerIdentity> Overlay<P> {
     pub(crate) fn new(swarm: Swarm<P>, role: Option<Role>) -> Self {
-        Self { swarm, role, attached: BTreeMap::new(), refusals: Vec::new(), full_member: None, outputs: Vec::new() }
+        Self {
+            swarm,
+            role,
+            attached: BTreeMap::new(),
+            host: None,
+            stated: BTreeMap::new(),
+            spare_leaves: BTreeSet::new(),
+            refusals: Vec::new(),
+            full_member: None,
+            outputs: Vec::new(),
+        }
     }
 
     pub(crate) fn take_outputs(&mut self) -> Vec<Output<P>> {
@@ -80,6 +106,10 @@ impl<P: PeerIdentity> Overlay<P> {
     /// Whether this leaf has found only members without room for it.
     pub(crate) fn is_refused(&self) -> bool {
         self.full_member.is_some()
+    }
+
+    pub(crate) fn refusals(&self) -> &[P] {
+        &self.refusals
     }
 
     /// Whether a neighbor may depend on this leaf for messages. Members of earlier releases take it for an ordinary neighbor.
@@ -113,6 +143,7 @@ impl<P: PeerIdentity> Overlay<P> {
                 }
             }
             InEvent::PeerDisconnected(peer) => {
+                self.stated.remove(peer);
                 self.full_member.take_if(|member| member == peer);
                 if self.attached.contains_key(peer) {
                     return self.disconnect(*peer);
@@ -123,6 +154,7 @@ impl<P: PeerIdentity> Overlay<P> {
                 self.refusals.clear();
             }
             InEvent::Command(Command::Quit) => {
+                self.spare_leaves.clear();
                 for peer in std::mem::take(&mut self.attached).into_keys() {
                     self.send_plain(peer, &SwarmMessage::LEAVING);
                 }
@@ -138,6 +170,7 @@ impl<P: PeerIdentity> Overlay<P> {
                 output => self.outputs.push(Output::Swarm(output)),
             }
         }
+        self.release_spare_leaves();
     }
 
     /// Handles a message that states its sender's role.
@@ -146,7 +179,7 @@ impl<P: PeerIdentity> Overlay<P> {
         let has_room = self.attached.len() < probe::limit("leaves", MAX_LEAVES) || self.attached.contains_key(&from);
         match (SwarmMessage::decode(&message).filter(|_| is_outside), theirs) {
             // The full member becomes this leaf's host.
-            (Some(SwarmMessage::Join { .. }), Role::Member) if self.is_leaf() => self.send_join(from),
+            (Some(SwarmMessage::Join { .. }), _) if self.is_leaf() && theirs.is_full_member() => self.send_join(from),
             (Some(SwarmMessage::Join { data }), Role::EarlierLeaf) if has_room => self.admit(from, theirs, data),
             (Some(SwarmMessage::Join { data }), Role::Leaf | Role::ReadingLeaf) => {
                 if has_room && self.takes_leaves() {
@@ -155,7 +188,9 @@ impl<P: PeerIdentity> Overlay<P> {
                     self.refuse(from);
                 }
             }
-            (Some(SwarmMessage::Neighbor { data, .. }), Role::Member) if self.is_leaf() => self.add_host(from, data),
+            (Some(SwarmMessage::Neighbor { data, .. }), _) if self.is_leaf() && theirs.is_full_member() => {
+                self.add_host(from, theirs, data)
+            }
             (Some(SwarmMessage::Neighbor { data, .. }), _) if self.is_leaf() => {
                 if has_room && self.takes_leaves() {
                     self.attach(from, theirs, data);
@@ -164,6 +199,12 @@ impl<P: PeerIdentity> Overlay<P> {
                 }
             }
             (Some(SwarmMessage::ShuffleReply { peers }), _) if self.is_leaf() => self.take_refusal(from, theirs, peers),
+            (Some(SwarmMessage::ShuffleReply { .. }), Role::Leaf | Role::ReadingLeaf)
+                if self.attached.contains_key(&from) =>
+            {
+                self.spare_leaves.insert(from);
+                self.handle(InEvent::RecvMessage(from, message), now);
+            }
             _ => self.handle(InEvent::RecvMessage(from, message), now),
         }
     }
@@ -173,7 +214,7 @@ impl<P: PeerIdentity> Overlay<P> {
     }
 
     fn hosts(&self) -> impl Iterator<Item = PeerInfo<P>> {
-        let hosts = self.attached.iter().filter(|(_, it)| it.role == Role::Member);
+        let hosts = self.attached.iter().filter(|(_, it)| it.role.is_full_member());
         hosts.map(|(peer, it)| (*peer, it.data.clone()))
     }
 
@@ -184,17 +225,48 @@ impl<P: PeerIdentity> Overlay<P> {
     fn admit(&mut self, peer: P, role: Role, data: Option<PeerData>) {
         self.send(peer, &SwarmMessage::Neighbor { priority: Priority::Low, data: Some(self.swarm.data.clone()) });
         self.attach(peer, role, data);
+        self.spare_leaves.remove(&peer);
+        self.release_spare_leaves();
     }
 
-    fn add_host(&mut self, host: P, data: Option<PeerData>) {
-        // A leaf connects nobody, so its hosts have to meet each other.
-        let others: Vec<_> = self.hosts().take(LIST_LENGTH).collect();
-        if !others.is_empty() && !self.attached.contains_key(&host) {
-            self.send_plain(host, &SwarmMessage::ShuffleReply { peers: others });
-        }
+    fn add_host(&mut self, host: P, role: Role, data: Option<PeerData>) {
         self.full_member = None;
-        self.attach(host, Role::Member, data);
+        self.attach(host, role, data);
+        let before = self.host;
+        self.choose_host();
+        if self.host == before && self.host != Some(host) {
+            self.offer_to_leave(host);
+        }
         self.refuse_attached_leaves();
+    }
+
+    /// A leaf stays with its host, unless only another one is a keeper.
+    fn choose_host(&mut self) {
+        let hosts = self.attached_with(Role::is_full_member);
+        let rank = |peer: &P| (self.attached[peer].role == Role::Keeper, self.host == Some(*peer));
+        let chosen = hosts.iter().copied().max_by_key(rank);
+        if std::mem::replace(&mut self.host, chosen) == chosen {
+            return;
+        }
+        for further in hosts.into_iter().filter(|host| Some(*host) != chosen) {
+            self.offer_to_leave(further);
+        }
+    }
+
+    /// Introduces this leaf's host to a further one, since a leaf connects nobody. The further one knows when it can do without the leaf.
+    fn offer_to_leave(&mut self, further: P) {
+        let peers = self.hosts().filter(|(host, _)| *host != further).take(LIST_LENGTH).collect();
+        self.send(further, &SwarmMessage::ShuffleReply { peers });
+    }
+
+    /// Keeps a last neighbor. Otherwise a member that can reach only this leaf would dial it again and again.
+    fn release_spare_leaves(&mut self) {
+        while self.swarm.neighbors.len() + self.attached.len() > 1
+            && let Some(leaf) = self.spare_leaves.pop_first()
+        {
+            self.send_plain(leaf, &SwarmMessage::REFUSAL);
+            self.disconnect(leaf);
+        }
     }
 
     fn refuse_attached_leaves(&mut self) {
@@ -214,11 +286,14 @@ impl<P: PeerIdentity> Overlay<P> {
 
     fn take_refusal(&mut self, from: P, theirs: Role, named: Vec<PeerInfo<P>>) {
         self.disconnect(from);
-        if self.hosts().next().is_some() || self.refusals.len() >= MAX_REFUSALS {
+        if self.refusals.len() >= MAX_REFUSALS {
             return;
         }
         self.refusals.push(from);
-        if theirs == Role::Member {
+        if self.hosts().next().is_some() {
+            return;
+        }
+        if theirs.is_full_member() {
             self.full_member = Some(from);
             self.refuse_attached_leaves();
         }
@@ -233,7 +308,8 @@ impl<P: PeerIdentity> Overlay<P> {
         self.outputs.extend(data.clone().map(|data| Output::Swarm(OutEvent::PeerData(peer, data))));
         let before = self.attached.insert(peer, Attached { role, data }).map(|it| it.role);
         let kind = match role {
-            Role::Member => NeighborKind::Host,
+            Role::Member | Role::Keeper => NeighborKind::Host,
+            Role::EarlierMember => NeighborKind::EarlierHost,
             Role::Leaf => NeighborKind::Leaf,
             Role::ReadingLeaf | Role::EarlierLeaf => NeighborKind::ReadingLeaf,
         };
@@ -243,20 +319,35 @@ impl<P: PeerIdentity> Overlay<P> {
         if before.is_none() {
             self.outputs.push(Output::Swarm(OutEvent::EmitEvent(Event::NeighborUp(peer))));
         }
+        if self.stated.remove(&peer).is_some_and(|stated| Some(stated) != self.role) {
+            self.send_join(peer);
+        }
     }
 
     fn detach(&mut self, peer: P) {
         if self.attached.remove(&peer).is_some() {
             self.outputs.push(Output::Swarm(OutEvent::EmitEvent(Event::NeighborDown(peer))));
         }
+        self.spare_leaves.remove(&peer);
+        if self.host == Some(peer) {
+            self.choose_host();
+            // A join takes the offer to leave back.
+            if let Some(host) = self.host {
+                self.send_join(host);
+            }
+        }
     }
 
     fn disconnect(&mut self, peer: P) {
+        self.stated.remove(&peer);
         self.detach(peer);
         self.outputs.push(Output::Swarm(OutEvent::DisconnectPeer(peer)));
     }
 
     fn send_join(&mut self, to: P) {
+        if let Some(role) = self.role.filter(|_| self.is_leaf()) {
+            self.stated.insert(to, role);
+        }
         self.send(to, &SwarmMessage::Join { data: Some(self.swarm.data.clone()) });
     }
 

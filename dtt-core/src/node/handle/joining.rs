@@ -187,7 +187,6 @@ impl Node {
             earlier_session,
             has_lasting_key: inner.config.has_lasting_key,
             access_sources,
-            is_outbox: options.is_outbox,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone(), (closer, progress));
@@ -214,6 +213,8 @@ impl Node {
             None => own.clone(),
         };
         let config = self.inner.config.limit_neighbors(options.options.clone().over(config));
+        let config = if config.delivery().publish_only() { options.leaf_options.over(config) } else { config };
+        config.check_role()?;
         platform::check_topic(&config)?;
         Ok(config)
     }

@@ -17,6 +17,7 @@ fn other(row: &Row) -> String {
         (Kind::Choice, Limits::Words(words)) => words.iter().find(|word| **word != row.default).unwrap().to_string(),
         (Kind::Relays, _) => "https://relay.example,http://other.example:3340".to_owned(),
         (Kind::Ids, _) => iroh::SecretKey::from_bytes(&[1; 32]).public().to_string(),
+        (Kind::Filters, _) => "settings/7,all/#".to_owned(),
         (Kind::Sockets, _) => "127.0.0.1:7,[::1]:8".to_owned(),
         (Kind::Proxy, _) => "http://proxy.example:3128".to_owned(),
         (Kind::Path, _) => "/tmp/dtt".to_owned(),
@@ -49,6 +50,7 @@ fn wrong(row: &Row) -> Vec<&'static str> {
         Kind::Choice => vec!["some", "", "AUTO"],
         Kind::Relays => vec!["relay.example", "none", "", "ftp://relay.example"],
         Kind::Ids => vec!["keeper", "0123", ""],
+        Kind::Filters => vec!["", "a,,b", "a+", "#/a", "a ", "a,none", "disabled"],
         Kind::Sockets => vec!["127.0.0.1", "127.0.0.1:1,127.0.0.1:2", "here", ""],
         Kind::Path => vec![""],
         Kind::Proxy => vec!["", "proxy.example:3128", "socks5://proxy.example", "http://ann:sesame@proxy.example"],
@@ -124,6 +126,15 @@ fn a_wrong_value_is_named_with_its_key_and_the_limits() {
     );
     assert_eq!(told("max_message_size", "2MiB"), "max_message_size: 2MiB is given, 512 to 1MiB are possible");
     assert_eq!(told("dht.bootstrap", "router").find("it has no port").map(|_| ()), Some(()));
+}
+
+#[test]
+fn a_builder_cannot_give_filters_that_text_would_change() {
+    for filter in ["a,b", " a", "none", "Default"] {
+        let values = crate::config::ValuesConfig::builder().keys(vec![filter.to_owned()]).build();
+        let error = TopicConfig::builder().values(values).build().validate().unwrap_err().to_string();
+        assert!(error.starts_with(&format!("values.keys: {filter:?} is given, ")), "{error}");
+    }
 }
 
 #[test]

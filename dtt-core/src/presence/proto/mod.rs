@@ -8,6 +8,7 @@
 //!
 //! Like the [`tracker`](crate::tracker), it touches no socket and no clock.
 
+mod leaf;
 mod own;
 mod reach;
 mod readers;
@@ -109,6 +110,13 @@ pub struct Members {
     supersedes: Duration,
     records: BTreeMap<PeerId, Entry>,
     neighbors: BTreeSet<PeerId>,
+    /// The neighbors that have taken this node as their leaf.
+    hosts: BTreeSet<PeerId>,
+    is_quiet: bool,
+    /// Until when this node's own program uses the records.
+    used_until: Duration,
+    /// The neighbors without a subscription that have to see their own records.
+    returned: BTreeSet<PeerId>,
     /// The result of the last reachability check.
     reached: Reached,
     /// Former neighbors that were probed: the deadline, and the session and number of their last record.
@@ -150,6 +158,10 @@ impl Members {
             supersedes: Duration::ZERO,
             records: BTreeMap::new(),
             neighbors: BTreeSet::new(),
+            hosts: BTreeSet::new(),
+            is_quiet: false,
+            used_until: Duration::ZERO,
+            returned: BTreeSet::new(),
             reached: Reached::default(),
             missing: BTreeMap::new(),
             readers: Readers::default(),
@@ -190,13 +202,14 @@ impl Members {
 
     /// Collects records for one lease, without reporting changes.
     pub(crate) fn subscribe(&mut self, now: Duration) {
-        self.want(now, now + timers::LEASE);
+        self.used_until = now + timers::LEASE;
+        self.want(now, self.used_until);
     }
 
     /// For how much longer the records of this peer are wanted, if it is a neighbor.
     #[cfg(feature = "net")]
     pub(super) fn wanted_of(&self, now: Duration, peer: &PeerId) -> Option<Duration> {
-        (self.is_wanted(now) && self.neighbors.contains(peer)).then(|| self.wanted - now)
+        (self.is_wanted(now) && !self.is_quiet && self.neighbors.contains(peer)).then(|| self.wanted - now)
     }
 
     /// Whether anybody wants the list.
@@ -206,6 +219,7 @@ impl Members {
 
     /// Extends the lease. The neighbors' leases are renewed, unless the extension is small.
     fn want(&mut self, now: Duration, until: Duration) {
+        self.update_quiet(now);
         let was_wanted = self.is_wanted(now);
         if was_wanted && until < self.wanted + timers::MIN_LEASE_EXTENSION {
             return;
@@ -215,13 +229,20 @@ impl Members {
             self.wanted_since = now;
             self.publish(now);
         }
-        let asks = self.neighbors.iter().map(|peer| Output::Ask(*peer, until - now));
+        if !self.is_quiet {
+            self.ask_neighbors(now);
+        }
+    }
+
+    fn ask_neighbors(&mut self, now: Duration) {
+        let asks = self.neighbors.iter().map(|peer| Output::Ask(*peer, self.wanted - now));
         self.outputs.extend(asks);
     }
 
     /// Adds a peer's subscription with this lease. Returns its id.
     pub fn begins_to_read(&mut self, now: Duration, peer: PeerId, wanted: Duration) -> u64 {
         let until = now + wanted.min(timers::LEASE);
+        self.note_asked(now);
         self.want(now, until);
         let from = self.reads_from(now, &peer);
         let is_neighbor = self.neighbors.contains(&peer);
@@ -235,7 +256,9 @@ impl Members {
 
     /// When a reader gets what it may have read elsewhere.
     fn reads_from(&self, now: Duration, peer: &PeerId) -> Duration {
-        let is_settled = self.records.get(peer).is_some_and(|entry| now >= entry.since + timers::SETTLED_AFTER);
+        // A leaf that has been quiet has no other source.
+        let record = self.records.get(peer).filter(|entry| entry.record.neighbors != [self.own.member]);
+        let is_settled = record.is_some_and(|entry| now >= entry.since + timers::SETTLED_AFTER);
         if is_settled && self.reached.members.contains(peer) {
             now + timers::FULL_SYNC_DELAYS[usize::from(self.own.member < *peer)]
         } else {
@@ -246,6 +269,7 @@ impl Members {
     /// Renews a subscription, and resends this node's record as a sign of life.
     pub fn goes_on_reading(&mut self, now: Duration, reader: u64, wanted: Duration) {
         let until = now + wanted.min(timers::LEASE);
+        self.note_asked(now);
         self.want(now, until);
         self.readers.renew(reader, until, self.own.member);
     }
@@ -289,7 +313,7 @@ impl Members {
             }
             // With such a clock, it may also repeat a session. If its record was only overtaken, it ignores this one.
             if self.records.get(from).is_some_and(|entry| *entry.record != *record) {
-                return self.readers.send_back(from);
+                return self.send_back(from);
             }
         }
         if self.records.get(&record.member).is_some_and(|entry| !entry.record.replaces(record)) {
@@ -331,7 +355,7 @@ impl Members {
         // The record that it replaces may be the one of the running process.
         let is_disputed = before.is_none() && self.records.contains_key(&record.member) && from != Some(&record.member);
         if is_disputed {
-            self.readers.send_back(&record.member);
+            self.send_back(&record.member);
         }
         self.readers.has_new(&record.member, from);
         self.recordless.remove(&record.member);

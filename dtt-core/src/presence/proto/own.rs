@@ -42,7 +42,7 @@ impl Members {
         if self.neighbors.insert(peer) {
             self.neighbors_changed(now);
             self.readers.is_neighbor(&peer, Some(self.reads_from(now, &peer)));
-            if self.is_wanted(now) {
+            if self.is_wanted(now) && !self.is_quiet {
                 self.outputs.push_back(Output::Ask(peer, self.wanted - now));
             }
         }
@@ -65,6 +65,7 @@ impl Members {
 
     fn neighbors_changed(&mut self, now: Duration) {
         self.own.neighbors = self.neighbors.iter().take(PresenceRecord::MAX_NEIGHBORS).copied().collect();
+        self.update_quiet(now);
         self.recompute_soon(now);
     }
 

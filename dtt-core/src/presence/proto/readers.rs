@@ -72,6 +72,10 @@ impl Readers {
             .for_each(|state| state.deferred_until = Duration::ZERO);
     }
 
+    pub(super) fn contains(&self, peer: &PeerId) -> bool {
+        self.readers.values().any(|state| state.peer == *peer)
+    }
+
     /// A member gets its own record.
     pub(super) fn send_back(&mut self, peer: &PeerId) {
         self.readers.values_mut().filter(|state| state.peer == *peer).for_each(|state| _ = state.unread.insert(*peer));

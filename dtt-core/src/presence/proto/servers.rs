@@ -24,9 +24,9 @@ impl Members {
 
     /// Like [`Members::subscribe`]. Returns whether the lease has changed.
     pub(crate) fn renew(&mut self, now: Duration) -> bool {
-        let before = self.wanted;
+        let before = (self.wanted, self.is_quiet);
         self.subscribe(now);
-        self.wanted != before
+        (self.wanted, self.is_quiet) != before
     }
 
     /// Whether presence has just been turned on, and records are still arriving.

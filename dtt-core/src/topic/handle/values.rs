@@ -11,8 +11,11 @@ use crate::{
         error::{Error, Result},
         time::{Instant, timeout},
     },
-    values::{Filter, SetOptions, Value, ValueWatch, Values, check_key},
-    wire::v2::replication::MAX_KEEPERS,
+    values::{SetOptions, Value, ValueWatch, Values},
+    wire::v2::{
+        filter::{Filter, check_key},
+        replication::MAX_KEEPERS,
+    },
 };
 
 impl Topic {
@@ -70,6 +73,7 @@ impl Topic {
     /// more values than this node has room for.
     pub async fn values(&self, filter: &str, limit: Duration) -> Result<BTreeMap<String, Value>> {
         let (filter, values) = (Filter::parse(filter)?, self.open_values()?);
+        values.check_filter(&filter)?;
         let caught_up = timeout(limit, Box::pin(self.while_open(values.catch_up()))).await;
         caught_up.unwrap_or(Err(Error::Timeout { what: "values", after: limit }))?;
         Ok(values.matching(&filter))
@@ -85,9 +89,13 @@ impl Topic {
     /// own too. A deleted key has no content.
     ///
     /// A reader that is slow skips intermediate values of a key, and always gets the last one. The watch ends when the topic closes.
+    ///
+    /// Like [`Topic::values`], it fails with `INVALID_ARGUMENT` if the option `values.keys` excludes every key that could match.
     pub fn watch(&self, filter: &str) -> Result<ValueWatch> {
         let filter = Filter::parse(filter)?;
-        Ok(self.open_values()?.watch(filter, self.inner.clone()))
+        let values = self.open_values()?;
+        values.check_filter(&filter)?;
+        Ok(values.watch(filter, self.inner.clone()))
     }
 
     async fn write_value(

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use super::link::Link;
+use super::link::{Link, LinkState};
 use crate::{
     base::{active_map::ActiveMap, ids::PeerId},
     delivery::{
-        LinkView,
+        LinkView, Stamp,
         confirmation::{Facts, NamedKeeper, Quorum, State, judge},
     },
     wire::v2::values::{KeyHash, Rank, Role, Write},
@@ -22,6 +22,8 @@ pub(crate) enum Goal {
     Sync,
     /// Some neighbor has each write, unless none would take it. A closing node waits for this.
     HandOver,
+    /// A member has sent its newer values of this leaf's own keys, in a round with this stamp or a later one.
+    Refresh(Stamp),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +62,8 @@ pub(super) struct Evidence<'a> {
     pub(super) links: &'a ActiveMap<PeerId, Link>,
     pub(super) receipts: &'a BTreeMap<KeyHash, Receipt>,
     pub(super) view: &'a LinkView,
+    /// The stamp of the latest complete round.
+    pub(super) reconciled: Stamp,
 }
 
 impl Call {
@@ -68,7 +72,7 @@ impl Call {
         match self.goal {
             Goal::Confirm(_, stores) => stores.max(1),
             Goal::Sync => usize::from(!self.writes.is_empty()),
-            Goal::HandOver => 0,
+            Goal::HandOver | Goal::Refresh(_) => 0,
         }
     }
 
@@ -91,6 +95,11 @@ impl Call {
                     }
                 }
                 Some(answer)
+            }
+            Goal::Refresh(stamp) if evidence.reconciled >= stamp => Some(Answer::Done),
+            Goal::Refresh(_) => {
+                let has_no_values = evidence.links.values().all(|link| link.state == LinkState::Unsupported);
+                (has_no_values && !evidence.links.is_empty()).then_some(Answer::Unsupported)
             }
             Goal::HandOver => {
                 while self.writes.pop_if(|write| evidence.about(*write).is_delivered()).is_some() {}

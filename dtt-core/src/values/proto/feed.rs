@@ -2,21 +2,21 @@
 //!
 //! The queues hold keys, so each frame has the winners of the moment at which it leaves.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::{queue::MergingQueue, table::Table};
+use super::{interest::selects, queue::MergingQueue, table::Table};
 use crate::{
     base::reconcile::Reconciler,
-    wire::v2::values::{KeyHash, MAX_NAMED, Rank, Record, Request, Update, WatchValues, Write},
+    wire::v2::values::{KeyHash, MAX_NAMED, Rank, Record, Request, Update, WatchValues, Write, hash_key},
 };
 
 /// A frame ends with the record that reaches this size.
 const FRAME_BYTES: usize = 32 << 10;
 /// Every neighbor announces each change, so a larger record is only offered.
 const MAX_PUSHED: usize = 4 << 10;
-/// The most acknowledgments that a peer may be waiting for, beyond one for each key.
+/// The most acknowledgments that a peer may be waiting for, and keys that it may track, beyond one for each key.
 const MAX_AWAITED: usize = 1 << 17;
 
 /// How a winner is announced.
@@ -42,6 +42,8 @@ pub(super) struct Feed {
     changes: MergingQueue<Form>,
     wanted: Option<VecDeque<KeyHash>>,
     round: Round,
+    /// The keys that a leaf writes, with the ranks that it has stated.
+    tracked: BTreeMap<KeyHash, Rank>,
     /// The writes that the peer wants acknowledged, and that the table lacks.
     awaited: BTreeSet<Write>,
     /// Those that the table has, each with the number of the change that has to reach the disk first.
@@ -57,6 +59,7 @@ impl Feed {
             changes: MergingQueue::default(),
             wanted: None,
             round: Round::Idle,
+            tracked: BTreeMap::new(),
             awaited: BTreeSet::new(),
             unacknowledged: VecDeque::new(),
         }
@@ -66,6 +69,7 @@ impl Feed {
     pub(super) fn request(&mut self, request: Request, table: &Table, serial: u64) -> bool {
         match request {
             Request::Reconcile(digest) if matches!(self.round, Round::Idle) => {
+                let table = table.select(&self.watch.filters);
                 self.round = match digest {
                     None => Round::Sending(table.records().map(Record::key_hash).collect(), Form::Whole),
                     Some(_) if digest == table.digest() => Round::Sending(VecDeque::new(), Form::Offer),
@@ -89,16 +93,41 @@ impl Feed {
                     }
                 }
             }
-            Request::Reconcile(_) | Request::Want(_) => return false,
+            Request::Track(writes) => self.tracked.extend(writes),
+            Request::Refresh if self.wanted.is_none() => {
+                let outdated = self.tracked.iter().filter(|(key, rank)| table.rank(key) > Some(**rank));
+                self.wanted = Some(outdated.map(|(key, _)| *key).collect());
+            }
+            Request::Reconcile(_) | Request::Want(_) | Request::Refresh => return false,
         }
-        self.awaited.len() + self.unacknowledged.len() <= MAX_AWAITED + table.records().len()
+        let limit = MAX_AWAITED + table.records().len();
+        self.awaited.len() + self.unacknowledged.len() <= limit && self.tracked.len() <= limit
     }
 
-    /// The table has a new winner. The peer is told of it in this form, if in any.
-    pub(super) fn note_winner(&mut self, (key, rank): Write, serial: u64, form: Option<Form>) {
-        let lowest = Rank { version: 0, hash: [0; 16] };
-        let covered = self.awaited.extract_if((key, lowest)..=(key, rank), |_| true);
+    pub(super) fn is_filtered(&self) -> bool {
+        !self.watch.filters.is_empty()
+    }
+
+    /// What it is listed under in [`super::followers::Followers`].
+    pub(super) fn prefixes(&self) -> impl Iterator<Item = KeyHash> {
+        self.watch.filters.iter().map(|filter| hash_key(filter.prefix())).chain(self.tracked.keys().copied())
+    }
+
+    /// The table has a new winner, which may cover writes that the peer waits for.
+    pub(super) fn note_winner(&mut self, (key, rank): Write, serial: u64) {
+        let covered = self.awaited.extract_if((key, Rank::LOWEST)..=(key, rank), |_| true);
         self.unacknowledged.extend(covered.map(|write| (serial, write)));
+    }
+
+    /// Tells the peer of a winner that it follows. Without a form, the next digest announces the winner.
+    pub(super) fn announce(&mut self, record: &Record, form: Option<Form>) {
+        let key = record.key_hash();
+        let form = if self.tracked.contains_key(&key) {
+            // No digest covers such a key.
+            form.or(Some(Form::Offer))
+        } else {
+            form.filter(|_| selects(&self.watch.filters, record))
+        };
         if let Some(form) = form.filter(|_| self.watch.follows) {
             self.changes.push(key, form);
         }
@@ -117,9 +146,10 @@ impl Feed {
             || !self.unacknowledged.is_empty()
     }
 
-    /// Whether the peer wants nothing now, and no change of the table concerns it.
+    /// Whether the peer wants nothing now, and does not follow the whole table.
     pub(super) fn is_idle(&self) -> bool {
-        !self.has_work() && self.awaited.is_empty() && !self.watch.follows && !self.watch.wants_watch
+        let follows_all = self.watch.follows && !self.is_filtered();
+        !self.has_work() && self.awaited.is_empty() && !follows_all && !self.watch.wants_watch
     }
 
     pub(super) fn next_acks(&mut self, durable: u64) -> Option<Update> {

@@ -6,7 +6,10 @@ use super::table::Table;
 use crate::{
     base::reconcile::Summary,
     delivery::{OpenLink, Stamp},
-    wire::v2::values::{Digest, KeyHash, MAX_NAMED, Rank, Request, Role, Status, WatchValues, Write},
+    wire::v2::{
+        filter::Filter,
+        values::{Digest, KeyHash, MAX_NAMED, Rank, Request, Role, Status, WatchValues, Write},
+    },
 };
 
 /// Stands for whatever the peer has of a key.
@@ -68,6 +71,19 @@ pub(super) struct OpenWatch {
     asked: BTreeMap<KeyHash, Rank>,
     acks: BTreeMap<KeyHash, Rank>,
     unasked: VecDeque<Write>,
+    /// The ranks of its own keys that this leaf has stated.
+    tracked: BTreeMap<KeyHash, Rank>,
+    refresh: Refresh,
+}
+
+/// The part of a leaf's round that fetches newer values of its own keys.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Refresh {
+    #[default]
+    Idle,
+    /// These ranks have to be stated first.
+    Due(Vec<Write>),
+    Requested,
 }
 
 impl Link {
@@ -84,6 +100,16 @@ impl Link {
 
     pub(super) fn status(&self) -> Option<Status> {
         if let LinkState::Connected(status) = self.state { Some(status) } else { None }
+    }
+
+    /// Whether the peer's release knows filters and tracked keys.
+    pub(super) fn takes_filters(&self) -> bool {
+        self.status().is_some_and(|status| status.coverage.is_some())
+    }
+
+    /// The filters that the peer applies.
+    pub(super) fn filters(&self) -> &[Filter] {
+        if self.takes_filters() { &self.request.filters } else { &[] }
     }
 
     /// Whether the peer has yet to respond, or the link table has yet to decide about the link.
@@ -139,10 +165,38 @@ impl OpenWatch {
         self.begin(Round::Comparing { stamp, is_download, summary: None });
     }
 
-    /// Begins a reconciliation of these keys alone.
-    pub(super) fn begin_lookup(&mut self, stamp: Stamp, keys: impl Iterator<Item = KeyHash>) {
-        self.offers.extend(keys.map(|key| (key, Offer { rank: ANY_RANK, is_owed: true })));
+    /// Begins a round that compares no tables.
+    pub(super) fn begin_fetching(&mut self, stamp: Stamp) {
         self.begin(Round::Fetching { stamp });
+    }
+
+    /// The round fetches whatever the peer has of these keys.
+    pub(super) fn look_up(&mut self, keys: impl Iterator<Item = KeyHash>) {
+        self.offers.extend(keys.map(|key| (key, Offer { rank: ANY_RANK, is_owed: true })));
+    }
+
+    /// The round fetches what beats these writes. It names only those that have changed since the last round.
+    pub(super) fn refresh(&mut self, writes: impl Iterator<Item = Write>) {
+        let mut changed = Vec::new();
+        for (key, rank) in writes {
+            if self.tracked.insert(key, rank) != Some(rank) {
+                changed.push((key, rank));
+            }
+        }
+        self.refresh = Refresh::Due(changed);
+    }
+
+    pub(super) fn next_refresh(&mut self) -> Option<Request> {
+        let Refresh::Due(writes) = &mut self.refresh else { return None };
+        if !writes.is_empty() {
+            return Some(Request::Track(writes.split_off(writes.len().saturating_sub(MAX_NAMED))));
+        }
+        if self.want.is_some() {
+            return None;
+        }
+        self.want = Some(BTreeMap::new());
+        self.refresh = Refresh::Requested;
+        Some(Request::Refresh)
     }
 
     fn begin(&mut self, round: Round) {
@@ -174,7 +228,8 @@ impl OpenWatch {
     /// Ends the reconciliation if all that it waits for has come. Returns its stamp.
     pub(super) fn end_round(&mut self) -> Option<Stamp> {
         let Round::Fetching { stamp } = self.round else { return None };
-        if self.want.iter().flat_map(BTreeMap::values).chain(self.offers.values()).any(|offer| offer.is_owed) {
+        let mut offers = self.want.iter().flat_map(BTreeMap::values).chain(self.offers.values());
+        if self.refresh != Refresh::Idle || offers.any(|offer| offer.is_owed) {
             return None;
         }
         self.round = Round::Idle;
@@ -187,6 +242,9 @@ impl OpenWatch {
 
     /// Returns false if no Want is open. The response has the peer's present winners, whichever ranks it had offered.
     pub(super) fn note_answered(&mut self) -> bool {
+        if self.refresh == Refresh::Requested {
+            self.refresh = Refresh::Idle;
+        }
         self.want.take().is_some()
     }
 

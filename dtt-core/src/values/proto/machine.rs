@@ -4,11 +4,13 @@ mod serving;
 mod waiting;
 mod watching;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     calls::{Call, Receipt},
     feed::{Feed, Form},
+    followers::Followers,
+    interest::Interest,
     link::Link,
     table::{KEY_OVERHEAD, Table, cost},
 };
@@ -37,6 +39,11 @@ pub(crate) enum Report {
         peer: PeerId,
         generation: Stamp,
         round: Stamp,
+    },
+    /// The peer has `values.keys`, so its rounds do not show what other members have.
+    Filtered {
+        peer: PeerId,
+        generation: Stamp,
     },
     WatchEnded {
         peer: PeerId,
@@ -89,8 +96,9 @@ pub(crate) struct Machine {
     /// `values.size`.
     limit: u64,
     role: Role,
-    /// Whether this node keeps the whole table. Otherwise it has only the keys that it writes.
-    follows: bool,
+    interest: Interest,
+    /// The keys that were written through this node or its log, unless it follows the whole table.
+    own_keys: BTreeSet<KeyHash>,
     /// The writers whose manifests are being built, once for each removal under way.
     frozen: Vec<PeerId>,
 
@@ -103,6 +111,7 @@ pub(crate) struct Machine {
     /// Rises whenever links may have been opened or closed.
     links_revision: u64,
     feeds: ActiveMap<PeerId, Feed>,
+    followers: Followers,
     /// The feeds whose tasks have yet to be told of their end.
     ended_feeds: Vec<Handle>,
     calls: BTreeMap<u64, Call>,
@@ -130,7 +139,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn new(limit: u64, role: Role, follows: bool) -> Self {
+    pub(crate) fn new(limit: u64, role: Role, interest: Interest) -> Self {
         Self {
             table: Table::default(),
             voided: BTreeMap::new(),
@@ -138,7 +147,8 @@ impl Machine {
             too_large: BTreeMap::new(),
             limit,
             role,
-            follows,
+            interest,
+            own_keys: BTreeSet::new(),
             frozen: Vec::new(),
             view: LinkView::default(),
             demand: Demand::default(),
@@ -146,6 +156,7 @@ impl Machine {
             opened_for: None,
             links_revision: 0,
             feeds: ActiveMap::default(),
+            followers: Followers::default(),
             ended_feeds: Vec::new(),
             calls: BTreeMap::new(),
             stamp: 1,
@@ -252,7 +263,25 @@ impl Machine {
         self.insert(record, Some(Form::Whole), None);
     }
 
+    /// A key was written through this node or its log.
+    pub(crate) fn note_own_key(&mut self, key: KeyHash) {
+        let is_new = self.interest != Interest::All && self.own_keys.insert(key);
+        if is_new && self.interest != Interest::OwnKeys {
+            self.reconcile_again();
+        }
+    }
+
+    pub(crate) fn has_written(&self) -> bool {
+        !self.own_keys.is_empty() || !self.receipts.is_empty()
+    }
+
+    /// Whether the program sees a record.
+    pub(crate) fn shows(&self, record: &Record) -> bool {
+        self.interest.shows(record, &self.own_keys)
+    }
+
     fn note_written(&mut self, key: KeyHash, written: Rank) {
+        self.note_own_key(key);
         self.receipts.entry(key).or_insert(Receipt { written, settled: None, stored: None, delivered: None }).written =
             written;
     }
@@ -322,7 +351,7 @@ impl Machine {
     /// Makes a record the winner, and announces it in this form to all watchers but its source.
     fn insert(&mut self, record: Record, form: Option<Form>, source: Option<PeerId>) {
         let write @ (key, rank) = record.write();
-        self.table.insert(record);
+        self.table.insert(record.clone());
         if self.too_large.get(&key).is_some_and(|(declined, _)| *declined <= rank) {
             self.too_large.remove(&key);
         }
@@ -332,8 +361,15 @@ impl Machine {
             self.voided.remove(&key);
             self.effects.push(Effect::Remove(RowKey { key, is_voided: true }));
         }
+        for peer in self.followers.of(record.key()) {
+            // This makes the feed active.
+            self.feeds.get_mut(&peer);
+        }
         for (peer, feed) in self.feeds.active_mut() {
-            feed.note_winner(write, self.serial, form.filter(|_| Some(*peer) != source));
+            feed.note_winner(write, self.serial);
+            if Some(*peer) != source {
+                feed.announce(&record, form);
+            }
         }
     }
 

@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
-use super::{Answer, Arrival, Change, Effect, Goal, Handle, Machine, Report, TableFull};
+use super::{Answer, Arrival, Change, Effect, Goal, Handle, Interest, Machine, Report, TableFull};
 use crate::{
     base::ids::PeerId,
     delivery::{Demand, LinkView, OpenLink, Stamp},
+    gossip::NeighborKind,
     store::{RowKey, RowState, ValueRow},
     wire::{
         TopicId,
@@ -73,7 +74,7 @@ impl Swarm {
     pub(super) fn add(&mut self, role: Role, limit: u64) -> usize {
         let key = SigningKey::from_bytes(&[self.members.len() as u8 + 1; 32]);
         self.members.push(Member {
-            machine: Machine::new(limit, role, role != Role::Passive),
+            machine: Machine::new(limit, role, interest_of(role)),
             id: key.verifying_key().to_bytes(),
             key,
             role,
@@ -115,6 +116,7 @@ impl Swarm {
                 Effect::Notify(change) => member.changes.push(change),
                 Effect::Report(Report::Reconciled { peer, round, .. }) => _ = member.rounds.insert(peer, round),
                 Effect::Report(Report::WatchEnded { peer, .. }) => *member.generations.entry(peer).or_default() += 1,
+                Effect::Report(Report::Filtered { .. }) => {}
                 Effect::Report(Report::Demand(demand)) => member.demand = demand,
             }
         }
@@ -133,7 +135,7 @@ impl Swarm {
                     peer: other.id,
                     generation,
                     is_neighbor,
-                    is_host: false,
+                    kind: NeighborKind::Member,
                     is_listed,
                     is_needed,
                 });
@@ -178,7 +180,7 @@ impl Swarm {
             self.end((other, at));
         }
         let member = &mut self.members[at];
-        member.machine = Machine::new(member.limit, member.role, member.role != Role::Passive);
+        member.machine = Machine::new(member.limit, member.role, interest_of(member.role));
         member.rows = member.disk.clone();
         member.changes.clear();
         member.demand = Demand::default();
@@ -352,4 +354,8 @@ impl Swarm {
 
 fn is_void(manifest: &Option<(PeerId, Vec<Record>)>, record: &Record) -> bool {
     manifest.as_ref().is_some_and(|(removed, named)| record.author() == *removed && !named.contains(record))
+}
+
+pub(super) fn interest_of(role: Role) -> Interest {
+    if role == Role::Passive { Interest::OwnKeys } else { Interest::All }
 }

@@ -1,16 +1,20 @@
 //! The winner of each key.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
+use super::interest::selects;
 use crate::{
     base::reconcile::Summary,
-    wire::v2::values::{KeyHash, Rank, Record, Write},
+    wire::v2::{
+        filter::Filter,
+        values::{KeyHash, Rank, Record, Write, hash_key},
+    },
 };
 
 /// What a key counts in `values.size` beside its own bytes and its content.
 pub(super) const KEY_OVERHEAD: u64 = 256;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Table {
     /// Deletions stay, or a member that was away would bring the older value back.
     winners: BTreeMap<KeyHash, Record>,
@@ -35,6 +39,23 @@ impl Table {
 
     pub(super) fn records(&self) -> impl ExactSizeIterator<Item = &Record> {
         self.winners.values()
+    }
+
+    /// The part that a watch with these filters compares.
+    pub(super) fn select(&self, filters: &[Filter]) -> Cow<'_, Self> {
+        if filters.is_empty() {
+            return Cow::Borrowed(self);
+        }
+        let only_keys: Option<Vec<&str>> = filters.iter().map(Filter::only_key).collect();
+        let records: Vec<&Record> = match only_keys {
+            Some(keys) => keys.into_iter().filter_map(|key| self.get(&hash_key(key))).collect(),
+            None => self.records().filter(|record| selects(filters, record)).collect(),
+        };
+        let mut part = Self::default();
+        for record in records {
+            part.insert(record.clone());
+        }
+        Cow::Owned(part)
     }
 
     pub(super) fn is_empty(&self) -> bool {

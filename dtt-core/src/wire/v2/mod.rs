@@ -34,6 +34,7 @@ mod detached;
 mod envelope;
 mod epoch;
 mod exchange;
+pub(crate) mod filter;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod forwarding;
 #[cfg(any(feature = "net", feature = "fuzzing"))]

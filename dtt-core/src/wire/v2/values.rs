@@ -6,16 +6,19 @@ use bytes::{BufMut, Bytes};
 use ed25519_dalek::{SIGNATURE_LENGTH, Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
-use super::replication::Frame;
+use super::{
+    filter::{Filter, MAX_FILTERS, is_key},
+    replication::Frame,
+};
 use crate::{
     base::{
         ids::PeerId,
         reconcile::{self, Item},
+        trailing,
     },
     wire::TopicId,
 };
 
-pub const MAX_KEY: usize = 255;
 pub const MAX_CONTENT: usize = 64 << 10;
 /// The most keys or writes that one frame names.
 pub const MAX_NAMED: usize = 1024;
@@ -31,6 +34,10 @@ pub struct Rank {
     pub version: u64,
     /// Of the whole record. Two writers may choose the same version.
     pub hash: [u8; 16],
+}
+
+impl Rank {
+    pub(crate) const LOWEST: Self = Self { version: 0, hash: [0; 16] };
 }
 
 /// Names one record.
@@ -146,10 +153,6 @@ impl Record {
     }
 }
 
-pub fn is_key(key: &str) -> bool {
-    (1..=MAX_KEY).contains(&key.len()) && !key.contains(['\0', '+', '#'])
-}
-
 pub fn hash_key(key: &str) -> KeyHash {
     hash(key.as_bytes())
 }
@@ -168,12 +171,15 @@ fn statement(topic: &TopicId, signed: &[u8]) -> Vec<u8> {
 }
 
 /// Request 12. Each frame of the response is an [`Update`], and each further frame of the opener a [`Request`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchValues {
     /// Whether the opener wants every change.
     pub follows: bool,
     /// Whether the responder, which is no neighbor, should watch the opener too.
     pub wants_watch: bool,
+    /// If there are any, the opener follows only the keys that match one, and those that it tracks.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(crate) filters: Vec<Filter>,
 }
 
 /// Request 13: the records of a removed writer that the responder has voided. Each frame of the response is an [`Update::Records`].
@@ -198,8 +204,18 @@ pub struct Status {
     pub role: Role,
     /// Whether the responder declines values for lack of room.
     pub is_full: bool,
-    /// Of its whole table. `None` if that is empty.
+    /// Of its table, or of the part that the opener's filters select. `None` if that is empty.
     pub digest: Option<u64>,
+    /// `None` if its release knows neither filters nor tracked keys.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub coverage: Option<Coverage>,
+}
+
+/// Whether a member has `values.keys`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Coverage {
+    Unfiltered,
+    Filtered,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,9 +246,17 @@ pub enum Request {
     Want(Vec<KeyHash>),
     /// Asks for an acknowledgment of each write.
     Confirm(Vec<Write>),
+    /// The ranks that a leaf has of the keys that it writes. They count until the watch ends.
+    Track(Vec<Write>),
+    /// A Want for the tracked keys of which the responder has a higher rank.
+    Refresh,
 }
 
-impl Frame for WatchValues {}
+impl Frame for WatchValues {
+    fn is_valid(&self) -> bool {
+        self.filters.len() <= MAX_FILTERS
+    }
+}
 
 impl Frame for GetVoidedValues {}
 
@@ -246,8 +270,8 @@ impl Frame for Request {
     fn is_valid(&self) -> bool {
         match self {
             Self::Want(keys) => keys.len() <= MAX_NAMED,
-            Self::Confirm(writes) => writes.len() <= MAX_NAMED,
-            Self::Reconcile(_) | Self::Verdicts(_) => true,
+            Self::Confirm(writes) | Self::Track(writes) => writes.len() <= MAX_NAMED,
+            Self::Reconcile(_) | Self::Verdicts(_) | Self::Refresh => true,
         }
     }
 }
@@ -255,6 +279,7 @@ impl Frame for Request {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::v2::filter::MAX_KEY;
 
     fn sign(key: &str, content: Option<&[u8]>) -> Record {
         Record::sign(&TopicId::new("topic"), &SigningKey::from_bytes(&[1; 32]), 7, 9, key, content)
@@ -270,6 +295,18 @@ mod tests {
             assert_eq!((record.rank().version, record.sent_ms()), (7, 9));
             assert!(record.verify(&TopicId::new("topic")) && !record.verify(&TopicId::new("other")));
         }
+    }
+
+    #[test]
+    fn a_watch_has_up_to_sixteen_filters_and_a_released_one_has_none() {
+        let watch = |count| WatchValues {
+            follows: true,
+            wants_watch: false,
+            filters: vec![Filter::parse("a/#").unwrap(); count],
+        };
+        assert_eq!(WatchValues::from_bytes(&[1, 0]), Some(watch(0)));
+        assert_eq!(WatchValues::from_bytes(&watch(16).to_bytes()), Some(watch(16)));
+        assert_eq!(WatchValues::from_bytes(&watch(17).to_bytes()), None);
     }
 
     #[test]

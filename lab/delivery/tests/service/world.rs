@@ -57,7 +57,7 @@ pub(crate) fn simulate_seeds<S: AsyncFnOnce(World) + Send + 'static>(seeds: Rang
     }
     let run = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-        let scenario = async { timeout(seconds(3600.0), scenario(World(Network::new(DELAY), 0))).await };
+        let scenario = async { timeout(seconds(4.0 * 3600.0), scenario(World(Network::new(DELAY), 0))).await };
         runtime.block_on(scenario).expect("the scenario ends");
         // Nothing of a killed process may be dropped.
         std::mem::forget(runtime);

@@ -30,8 +30,7 @@ pub(crate) struct Link {
     /// Changes when the link fails or begins anew, since its next watches may reach another process.
     generation: Stamp,
     rounds: Rounds,
-    /// When the latest round of values began that the peer has completed in this generation.
-    values_answered: Stamp,
+    values: ValueRounds,
     /// When a watch last failed before the peer had reconciled, unless the peer has responded since.
     failed_at: Stamp,
     pub(crate) fetch: Fetch,
@@ -105,6 +104,15 @@ pub(crate) struct Rounds {
     pub(crate) search: Option<(Millis, SearchStatus)>,
     /// Whether one came after the peer's search.
     pub(crate) has_searched: bool,
+}
+
+/// The rounds of values that the peer has completed in this generation.
+#[derive(Debug, Default)]
+struct ValueRounds {
+    /// When the latest one began.
+    answered: Stamp,
+    /// Whether the peer has `values.keys`.
+    is_filtered: bool,
 }
 
 /// How far the watch of a peer has come.
@@ -189,7 +197,11 @@ impl Link {
     }
 
     pub(crate) fn end_round_of_values(&mut self, round: Stamp) {
-        self.values_answered = self.values_answered.max(round);
+        self.values.answered = self.values.answered.max(round);
+    }
+
+    pub(crate) fn note_filtered_values(&mut self) {
+        self.values.is_filtered = true;
     }
 
     /// The watch of the peer's messages has ended, or is given up.
@@ -216,7 +228,7 @@ impl Link {
     pub(super) fn begin_generation(&mut self, stamp: Stamp) {
         self.generation = stamp;
         self.rounds = Rounds::default();
-        self.values_answered = 0;
+        self.values = ValueRounds::default();
         if let State::Waiting(Some(outage)) | State::Dialing(_, Some(outage)) = &mut self.state
             && outage.last == WatchEnd::OfMessages
         {
@@ -369,7 +381,7 @@ impl Link {
     }
 
     pub(crate) fn assert_invariants(&self, clock: Stamp) {
-        let latest = self.rounds.answered.max(self.values_answered).max(self.generation).max(self.failed_at);
+        let latest = self.rounds.answered.max(self.values.answered).max(self.generation).max(self.failed_at);
         assert!(latest <= clock, "a stamp of the future would answer a later call: {self:?}");
         if self.is_neighbor() {
             assert!(self.source_for(clock).is_some(), "each neighbor is a source: {self:?}");
@@ -404,7 +416,7 @@ impl Link {
 
     /// Whether the peer is a neighbor that acknowledges nothing.
     pub(crate) fn is_leaf(&self) -> bool {
-        matches!(self.kind, NeighborKind::Leaf | NeighborKind::ReadingLeaf)
+        self.kind.is_leaf()
     }
 
     pub(crate) fn capacity(&self) -> Option<Capacity> {
@@ -457,13 +469,18 @@ impl Link {
     pub(crate) fn answered(&self, subject: Subject) -> Stamp {
         match subject {
             Subject::Messages => self.rounds.answered,
-            Subject::Values => self.values_answered,
+            Subject::Values => self.values.answered,
         }
     }
 
     /// A newcomer's answer counts only when its own search has ended.
     pub(crate) fn has_answered(&self, subject: Subject, since: Stamp) -> bool {
         self.rounds.has_searched && self.answered(subject) >= since
+    }
+
+    /// Whether the peer has chosen to hold only a part, so that its answer is no evidence of having caught up.
+    pub(crate) fn is_filtered(&self, subject: Subject) -> bool {
+        subject == Subject::Values && self.values.is_filtered
     }
 
     pub(crate) fn has_failed(&self, since: Stamp) -> bool {

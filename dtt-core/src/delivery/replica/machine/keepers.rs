@@ -16,6 +16,7 @@ use crate::{
         },
         timers::{self, ms},
     },
+    discovery::findings::KnownKeeper,
     gossip::NeighborKind,
     wire::v2::replication::Advertisement,
 };
@@ -25,6 +26,18 @@ impl Replica {
     pub(crate) fn keepers(&self) -> BTreeSet<PeerId> {
         let known = self.links.active_peers(Link::is_keeper).into_iter().chain(self.directory.others());
         known.filter(|peer| self.links.get(peer).is_none_or(|link| !link.is_failing())).collect()
+    }
+
+    /// Brings discovery's list of the other keepers up to date. Returns whether it has changed.
+    pub(crate) fn update_known_keepers(&self, known: &mut Vec<KnownKeeper>) -> bool {
+        let listed = || self.directory.reachability().map(|(it, is_reachable)| (it.keeper, &it.address, is_reachable));
+        if listed().eq(known.iter().map(|it| (it.id, &it.address, it.is_reachable))) {
+            return false;
+        }
+        *known = listed()
+            .map(|(id, address, is_reachable)| KnownKeeper { id, address: address.clone(), is_reachable })
+            .collect();
+        true
     }
 
     /// A watch has begun, so its two ends agree on the time.

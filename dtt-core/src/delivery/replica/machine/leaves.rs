@@ -1,4 +1,4 @@
-//! A leaf takes no messages of others until it reads, and its neighbors send it none.
+//! A leaf takes no messages of others until it reads or has to forward, and its neighbors send it none.
 
 use super::Replica;
 use crate::{
@@ -23,22 +23,44 @@ impl Replica {
         self.index.takes_messages()
     }
 
-    /// The node catches up from its join, like one that was cut off since then.
+    /// The program reads messages, so the node takes them for the rest of this run.
     pub(crate) fn begin_reading(&mut self) {
-        if self.takes_messages() {
+        if self.index.interest == Interest::AllMessages {
             return;
         }
-        self.index.interest = Interest::AllMessages;
-        // The rounds so far have said nothing of other authors.
-        for peer in self.links.peers(|link| link.watch().is_some()) {
-            self.restart(peer);
-        }
+        self.set_interest(Interest::AllMessages);
         if self.index.has_log() {
             self.log_history = Some(CatchUp::new(self.links.tick(), Scope::Messages));
         }
-        // A host that has joined later may know nothing of the time before.
-        self.visit_keepers();
+    }
+
+    pub(crate) fn set_forwarding(&mut self, must_forward: bool) {
+        match (self.index.interest, must_forward) {
+            (Interest::Acknowledgments, true) => self.set_interest(Interest::Forwarding),
+            (Interest::Forwarding, false) => self.set_interest(Interest::Acknowledgments),
+            _ => {}
+        }
+    }
+
+    /// A node that begins to take messages catches up like one that was cut off.
+    fn set_interest(&mut self, interest: Interest) {
+        let took_messages = self.takes_messages();
+        self.index.interest = interest;
         self.run_by(self.now);
+        if self.takes_messages() == took_messages {
+            return;
+        }
+        // Each watch states which authors it is about.
+        for peer in self.links.peers(|link| link.watch().is_some()) {
+            self.links.open(peer).fetch.clear_offers();
+            self.restart(peer);
+        }
+        self.awake_since = self.awake_since.max(self.now);
+        self.index.dirty.extend(self.index.active.iter().copied());
+        if self.takes_messages() {
+            // A host that has joined later may know nothing of the time before.
+            self.visit_keepers();
+        }
     }
 
     pub(crate) fn set_kind(&mut self, neighbor: PeerId, kind: NeighborKind) {

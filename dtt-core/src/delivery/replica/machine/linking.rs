@@ -31,6 +31,7 @@ impl Replica {
         }
         let stamp = self.links.tick();
         self.links.open(peer).become_neighbor(stamp);
+        self.directory.note_neighbor(&peer);
         self.may_refute = true;
         // Neighbors that joined meanwhile know nothing of the start of a long absence.
         let was_long_away = self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON));
@@ -59,6 +60,9 @@ impl Replica {
                 link.declare_dead(clock);
             }
             self.suspect(peer);
+        }
+        if departure != Departure::Evicted {
+            self.directory.note_lost(peer);
         }
         self.index.backlog.remove_neighbor(&peer);
         self.isolated_since = (!self.has_neighbors()).then_some(self.now);

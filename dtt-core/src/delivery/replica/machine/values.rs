@@ -10,7 +10,6 @@ use crate::{
         io::{Action, CallId, Demand, LinkView, OpenLink, Purpose, Stamp},
         links::Links,
     },
-    gossip::NeighborKind,
 };
 
 /// The first catch-up on the whole table. What it brings has the flag `replayed`.
@@ -91,6 +90,13 @@ impl Replica {
         }
     }
 
+    /// A peer has `values.keys`.
+    pub(crate) fn values_filtered(&mut self, peer: PeerId, generation: Stamp) {
+        if let Some(link) = self.links.get_mut(&peer).filter(|link| link.generation() == generation) {
+            link.note_filtered_values();
+        }
+    }
+
     /// The watch of a peer's values has ended. That ends the link's other watch too, and both begin again after the link's backoff.
     pub(crate) fn values_watch_ended(&mut self, peer: PeerId, generation: Stamp) {
         let Some(link) = self.links.get(&peer).filter(|link| link.generation() == generation) else { return };
@@ -138,7 +144,7 @@ impl Replica {
             peer: *peer,
             generation: link.generation(),
             is_neighbor: link.is_neighbor(),
-            is_host: link.kind() == NeighborKind::Host,
+            kind: link.kind(),
             is_listed: !link.is_neighbor()
                 && (self.directory.get(peer).is_some() || self.links.required.contains(peer)),
             is_needed: !link.is_neighbor() && link.is_needed(self.now),

@@ -12,7 +12,9 @@ impl Machine {
     pub(crate) fn add_feed(&mut self, peer: PeerId, watch: WatchValues) -> Handle {
         let number = self.next_number();
         self.end_feed(peer);
-        self.feeds.insert(peer, Feed::new(number, watch));
+        let feed = Feed::new(number, watch);
+        self.followers.add(peer, feed.prefixes());
+        self.feeds.insert(peer, feed);
         // The peer has restarted with a release that knows values.
         if self.links.get(&peer).is_some_and(|link| link.state == LinkState::Unsupported) {
             self.links.remove(&peer);
@@ -36,6 +38,11 @@ impl Machine {
     /// A request that breaks the protocol ends the watch.
     pub(crate) fn request(&mut self, handle: Handle, request: Request) {
         let Some(feed) = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number) else { return };
+        if let Request::Track(writes) = &request
+            && feed.is_filtered()
+        {
+            self.followers.add(handle.peer, writes.iter().map(|(key, _)| *key));
+        }
         if !feed.request(request, &self.table, self.serial) {
             self.end_feed(handle.peer);
         }
@@ -44,17 +51,19 @@ impl Machine {
 
     fn end_feed(&mut self, peer: PeerId) {
         if let Some(feed) = self.feeds.remove(&peer) {
+            self.followers.remove(peer, feed.prefixes());
             self.ended_feeds.push(Handle { peer, number: feed.number });
         }
     }
 
     /// The next frames of a watch. Empty if all was sent, and `None` if the watch has ended.
     pub(crate) fn next_updates(&mut self, handle: Handle) -> Option<Vec<Update>> {
-        let status = Status { role: self.role, is_full: self.was_full, digest: self.table.digest() };
         let feed = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number)?;
         let mut updates = Vec::new();
         if std::mem::take(&mut feed.is_status_due) {
-            updates.push(Update::Status(status));
+            let digest = self.table.select(&feed.watch.filters).digest();
+            let coverage = Some(self.interest.coverage());
+            updates.push(Update::Status(Status { role: self.role, is_full: self.was_full, digest, coverage }));
         }
         feed.next_updates(&self.table, &mut updates);
         updates.extend(match self.role {

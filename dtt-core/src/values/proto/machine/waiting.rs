@@ -17,6 +17,10 @@ impl Machine {
             Goal::Confirm(write, _) => vec![write],
             Goal::Sync => self.writes_without(|receipt| receipt.settled).collect(),
             Goal::HandOver => self.writes_without(|receipt| receipt.delivered).collect(),
+            Goal::Refresh(stamp) => {
+                self.begin_catch_up(stamp, None);
+                Vec::new()
+            }
         };
         for link in self.links.values_mut().filter(|link| link.status().is_some()) {
             link.watch.ask(&writes);
@@ -28,7 +32,7 @@ impl Machine {
         number
     }
 
-    /// Has each link run a round for the catch-up with this stamp. A node that does not follow the table fetches only `key`.
+    /// Has each link run a round for the catch-up with this stamp. A node that does not follow the whole table looks `key` up.
     pub(crate) fn begin_catch_up(&mut self, stamp: Stamp, key: Option<KeyHash>) {
         self.stamp = stamp;
         self.lookups.extend(key.map(|key| (stamp, key)));
@@ -104,7 +108,8 @@ impl Machine {
     }
 
     pub(super) fn answer_calls(&mut self) {
-        let evidence = Evidence { links: &self.links, receipts: &self.receipts, view: &self.view };
+        let evidence =
+            Evidence { links: &self.links, receipts: &self.receipts, view: &self.view, reconciled: self.reconciled };
         for call in self.calls.values_mut().filter(|call| call.answer.is_none()) {
             call.answer = call.decide(&evidence);
         }

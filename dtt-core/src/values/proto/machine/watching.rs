@@ -6,10 +6,12 @@ use super::{Arrival, Effect, Handle, Machine, Report};
 use crate::{
     delivery::{Demand, LinkView, OpenLink, Stamp},
     values::proto::{
+        calls::Goal,
         feed::Form,
+        interest::Interest,
         link::{Link, LinkState, OpenWatch},
     },
-    wire::v2::values::{Request, Status, Update, WatchValues, Write},
+    wire::v2::values::{Coverage, Rank, Request, Status, Update, WatchValues, Write},
 };
 
 /// A reconciliation that brings more winners announces the rest by the table's digest. The watchers of a newcomer mostly have them all.
@@ -32,17 +34,33 @@ impl Machine {
     fn must_forward(&self) -> bool {
         let neighbors = || self.view.links.iter().filter(|link| link.is_neighbor);
         let follows = |link: &OpenLink| self.feeds.get(&link.peer).is_some_and(|feed| feed.watch.follows);
-        neighbors().count() >= 2 && neighbors().any(|link| !link.is_host && follows(link))
+        neighbors().count() >= 2 && neighbors().any(|link| !link.kind.is_host() && follows(link))
     }
 
-    pub(crate) fn follows(&self) -> bool {
-        self.follows
+    pub(crate) fn interest(&self) -> &Interest {
+        &self.interest
     }
 
-    /// From now on, this node keeps the whole table.
+    pub(crate) fn follows_all(&self) -> bool {
+        self.interest == Interest::All || self.must_forward()
+    }
+
+    fn follows(&self) -> bool {
+        self.interest != Interest::OwnKeys || self.must_forward()
+    }
+
+    /// The program reads values. From now on, this node follows all that `values.keys` allows.
     pub(crate) fn follow(&mut self) {
-        self.is_changed |= !self.follows;
-        self.follows = true;
+        if self.interest == Interest::OwnKeys {
+            self.interest = Interest::All;
+            self.is_changed = true;
+        }
+    }
+
+    /// Whether a round that does not cover the whole table has to fetch this leaf's own keys.
+    fn refreshes(&self) -> bool {
+        let is_called_for = || self.calls.values().any(|call| matches!(call.goal, Goal::Refresh(_)));
+        !self.own_keys.is_empty() && (self.interest != Interest::OwnKeys || is_called_for())
     }
 
     /// The links, each of which needs a task.
@@ -57,11 +75,11 @@ impl Machine {
 
     /// Whether a neighbor of an earlier release may be all that connects this node to the other members.
     fn follows_keepers(&self) -> bool {
-        self.follows && self.links.active().any(|(_, link)| link.is_neighbor && link.state == LinkState::Unsupported)
+        self.follows() && self.links.active().any(|(_, link)| link.is_neighbor && link.state == LinkState::Unsupported)
     }
 
     pub(super) fn report_demand(&mut self) {
-        let writers = self.feeds.active().filter(|(_, feed)| feed.watch.wants_watch && self.follows);
+        let writers = self.feeds.active().filter(|(_, feed)| feed.watch.wants_watch && self.follows_all());
         let demand = Demand {
             awaits_keepers: self.awaits_keepers(),
             awaits_named_keepers: self.awaits_named_keepers(),
@@ -76,19 +94,20 @@ impl Machine {
 
     /// Opens a watch on each link of the link table.
     fn open_links(&mut self) {
-        self.follows = self.follows || self.must_forward();
+        let filters = if self.follows_all() { Vec::new() } else { self.interest.filters().to_vec() };
         let has_writes_for_keepers = self.awaits_keepers() || self.awaits_named_keepers() || self.follows_keepers();
-        let wanted = WatchValues { follows: self.follows, wants_watch: has_writes_for_keepers };
-        if self.opened_for.replace(wanted) == Some(wanted) {
+        let wanted = WatchValues { follows: self.follows(), wants_watch: has_writes_for_keepers, filters };
+        if self.opened_for.as_ref() == Some(&wanted) {
             return;
         }
+        self.opened_for = Some(wanted.clone());
         self.links_revision += 1;
         for open in self.view.links.clone() {
             let link = self.links.get(&open.peer).filter(|link| link.generation == open.generation);
             // The request ends with this node's need, or two keepers would keep each other's links open for good.
             let has_asked = open.is_needed && link.is_some_and(|link| link.request.wants_watch);
             let wants_watch = open.is_listed && !open.is_neighbor && (has_writes_for_keepers || has_asked);
-            let request = WatchValues { follows: self.follows, wants_watch };
+            let request = WatchValues { wants_watch, ..wanted.clone() };
             if link.is_none_or(|link| link.request != request) {
                 let link = Link::new(self.next_number(), &open, request);
                 self.links.insert(open.peer, link);
@@ -122,7 +141,7 @@ impl Machine {
         let stamp = self.stamp;
         let link = self.link(handle).filter(|link| link.state == LinkState::Requested)?;
         link.watch.opened_in = stamp;
-        Some(link.request)
+        Some(link.request.clone())
     }
 
     /// An earlier release resets the request. So does a node that has left the topic, but that node fails the link's other watch too.
@@ -157,7 +176,10 @@ impl Machine {
             _ if link.status().is_none() => return false,
             Update::Offers(offers) => self.note_offers(handle, offers),
             Update::Answered => return link.watch.note_answered(),
-            Update::Digests(digests) => return link.watch.compare(&digests, &self.table),
+            Update::Digests(digests) => {
+                let table = self.table.select(link.filters());
+                return link.watch.compare(&digests, &table);
+            }
             Update::Synced => return link.watch.note_synced(),
             Update::Acks(acks) => self.note_acks(handle, acks),
             Update::Changes(_) | Update::Records(_) => return false,
@@ -167,10 +189,16 @@ impl Machine {
 
     fn note_status(&mut self, handle: Handle, status: Status) {
         let stamp = self.stamp;
-        let has_news = status.digest.is_some() && status.digest != self.table.digest();
+        let has_keys_to_fetch = self.refreshes() || !self.lookups.is_empty();
         let Some(link) = self.links.get_mut(&handle.peer) else { return };
         let before = link.status();
         link.state = LinkState::Connected(status);
+        let differs = status.digest.is_some() && status.digest != self.table.select(link.filters()).digest();
+        // The digest of a filtered watch says nothing of other keys.
+        let has_news = differs || has_keys_to_fetch && !link.filters().is_empty();
+        if before.is_none() && status.coverage == Some(Coverage::Filtered) {
+            self.effects.push(Effect::Report(Report::Filtered { peer: handle.peer, generation: link.generation }));
+        }
         if before.map(|before| before.role) != Some(status.role) {
             link.watch.forget_acks();
             for call in self.calls.values() {
@@ -206,6 +234,7 @@ impl Machine {
         // The link is taken out, so that it can look at the others.
         let mut link = self.links.remove(&handle.peer)?;
         let mut request = link.watch.next_verdicts().or_else(|| self.begin_round(&mut link));
+        request = request.or_else(|| link.watch.next_refresh());
         if request.is_none() {
             let is_coming = |write: &Write| self.links.active().any(|(_, other)| other.watch.is_fetching(write));
             let needed_room = link.watch.needs_room;
@@ -225,26 +254,46 @@ impl Machine {
             return None;
         }
         if !link.request.follows {
-            link.watch.begin_lookup(self.stamp, self.lookups.values().copied());
+            self.fetch_own_keys(link);
+            link.watch.begin_fetching(self.stamp);
             return None;
         }
         // A newcomer gets the table from one peer. Afterward, its digest mostly equals those of the others.
         if self.links.active().any(|(_, other)| other.watch.is_downloading()) {
             return None;
         }
+        if !link.filters().is_empty() {
+            self.fetch_own_keys(link);
+        }
         // Without a digest, the peer would send all its records, also those that had no room.
-        let digest = self.table.digest().or((!self.too_large.is_empty()).then_some(0));
+        let digest = self.table.select(link.filters()).digest().or((!self.too_large.is_empty()).then_some(0));
         let is_download = digest.is_none() && link.status().is_some_and(|status| status.digest.is_some());
         link.watch.begin_comparing(self.stamp, is_download);
         Some(Request::Reconcile(digest))
     }
 
+    /// Adds the keys to a round that this leaf is about to write, or has written.
+    fn fetch_own_keys(&self, link: &mut Link) {
+        link.watch.look_up(self.lookups.values().copied());
+        if !self.refreshes() {
+            return;
+        }
+        if link.takes_filters() {
+            link.watch.refresh(self.own_keys.iter().map(|key| (*key, self.table.rank(key).unwrap_or(Rank::LOWEST))));
+        } else {
+            link.watch.look_up(self.own_keys.iter().copied());
+        }
+    }
+
     fn note_reconciled(&mut self, handle: Handle, round: Stamp) {
         let Some(link) = self.link(handle) else { return };
+        let is_filtered = link.status().is_some_and(|status| status.coverage == Some(Coverage::Filtered));
         if link.watch.needs_room.is_some() {
             self.declined_in = self.declined_in.max(round);
         }
-        self.reconciled = self.reconciled.max(round);
+        if !is_filtered {
+            self.reconciled = self.reconciled.max(round);
+        }
         self.report_round(handle, round);
         self.is_changed = true;
     }

@@ -4,6 +4,8 @@ use ed25519_dalek::SigningKey;
 
 use crate::{
     delivery::{LinkView, OpenLink},
+    gossip::NeighborKind,
+    values::proto::swarm::interest_of,
     values::proto::{Answer, Arrival, Effect, Goal, Handle, Machine, Report, swarm::LIMIT},
     wire::{
         TopicId,
@@ -11,7 +13,7 @@ use crate::{
     },
 };
 
-pub(super) const FOLLOWS: WatchValues = WatchValues { follows: true, wants_watch: false };
+pub(super) const FOLLOWS: WatchValues = WatchValues { follows: true, wants_watch: false, filters: Vec::new() };
 /// The source of records whose link does not matter.
 const NOBODY: Handle = Handle { peer: [0xFF; 32], number: 0 };
 
@@ -32,7 +34,7 @@ pub(super) fn claims(count: usize) -> Vec<Write> {
 }
 
 pub(super) fn status(role: Role, digest: Option<u64>) -> Status {
-    Status { role, is_full: false, digest }
+    Status { role, is_full: false, digest, coverage: None }
 }
 
 /// The machine, and the link table that it sees.
@@ -44,7 +46,7 @@ impl Solo {
     }
 
     pub(super) fn limited(role: Role, limit: u64) -> Self {
-        Self(Machine::new(limit, role, role != Role::Passive), LinkView::default())
+        Self(Machine::new(limit, role, interest_of(role)), LinkView::default())
     }
 
     pub(super) fn with<T>(&mut self, input: impl FnOnce(&mut Machine) -> T) -> T {
@@ -74,7 +76,7 @@ impl Solo {
                 peer: [peer; 32],
                 generation,
                 is_neighbor,
-                is_host: false,
+                kind: NeighborKind::Member,
                 is_listed,
                 is_needed: true,
             });

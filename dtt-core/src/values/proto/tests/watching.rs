@@ -3,11 +3,12 @@
 use super::{JOB, KEEPER, MEMBER, solo::*};
 use crate::{
     delivery::LinkView,
+    gossip::NeighborKind,
     values::proto::{Arrival, Goal, Handle, Machine, Report},
     wire::v2::values::{Request, Update, WatchValues},
 };
 
-const ASKS: WatchValues = WatchValues { follows: true, wants_watch: true };
+const ASKS: WatchValues = WatchValues { follows: true, wants_watch: true, filters: Vec::new() };
 
 /// What each new Status says about room.
 fn fullness(solo: &mut Solo, feed: Handle) -> Vec<bool> {
@@ -77,9 +78,9 @@ fn a_job_follows_the_table_if_it_connects_a_follower_that_is_not_its_host() {
         let mut solo = Solo::new(JOB);
         solo.open(2, has_second, false);
         solo.dial(1);
-        solo.change_links(|view| view.links[1].is_host = is_host);
-        solo.with(|it| it.add_feed([1; 32], WatchValues { follows, wants_watch: false }));
-        assert_eq!(solo.0.follows(), expected);
+        solo.change_links(|view| view.links[1].kind = if is_host { NeighborKind::Host } else { NeighborKind::Leaf });
+        solo.with(|it| it.add_feed([1; 32], WatchValues { follows, wants_watch: false, filters: Vec::new() }));
+        assert_eq!(solo.0.follows_all(), expected);
     }
 }
 

@@ -4,14 +4,10 @@ use dtt_core::{Error, Event, Ticket};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::{all_confirm, start_together, total};
+use super::{all_confirm, are_leaves_of, start_together, total};
 use crate::{script::*, world::*};
 
 const JOB_WITH_LOG: &str = "delivery.publish_only=true,log.path=/log";
-
-fn are_leaves_of(host: &Member, leaves: &[Member]) -> bool {
-    leaves.iter().all(|leaf| leaf.topic.neighbors() == [host.id()].into())
-}
 
 #[test]
 fn five_hundred_leaves_start_at_once_and_one_beyond_the_limit_is_refused() {
@@ -123,7 +119,7 @@ fn an_outbox_hands_over_the_messages_of_an_earlier_key_and_takes_none_until_it_i
         keeper.publish(numbered(0..3, 4)).await;
         let mut machine = Machine::new(&mut world);
         machine.set_cut_off(true);
-        let outbox = || with_options(JOB_WITH_LOG).outbox();
+        let outbox = || with_options(&format!("{JOB_WITH_LOG},log.outbox=true"));
         let offline = machine.start().await.join_with(&keeper.invitation(), outbox()).await;
         offline.publish(numbered(3..4, 4)).await;
         offline.exit().await;

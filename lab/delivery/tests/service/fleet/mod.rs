@@ -1,12 +1,15 @@
-//! Many devices and one keeper.
+//! Many devices and their keepers.
 
 mod confirming;
+mod healing;
+mod interest;
 mod leaves;
 mod overload;
 mod scaling;
 
 use dtt_core::{Ticket, TopicStats};
 use futures_util::future::join_all;
+use tokio::time::sleep;
 
 use crate::{script::*, world::*};
 
@@ -25,6 +28,25 @@ async fn all_confirm(members: &[Member]) {
     for confirmed in join_all(members.iter().map(confirm)).await {
         confirmed.unwrap();
     }
+}
+
+fn are_leaves_of(host: &Member, leaves: &[Member]) -> bool {
+    leaves.iter().all(|leaf| leaf.topic.neighbors() == [host.id()].into())
+}
+
+/// The first keeper of a topic without a DHT, and its machine.
+async fn found_without_dht(world: &mut World) -> (Machine, Member) {
+    let machine = Machine::new(world);
+    machine.network.disturb_dht();
+    let keeper = machine.found().await;
+    sleep(seconds(10.0)).await;
+    (machine, keeper)
+}
+
+/// Stands for the discovery on a local network.
+async fn introduce(one: &Member, other: &Member) {
+    let address = other.peer.node.addr();
+    one.call(|topic| async move { topic.join_peers(vec![address]).await.unwrap() }).await;
 }
 
 fn total(members: &[Member], statistic: impl Fn(TopicStats) -> u64) -> u64 {

@@ -1,9 +1,18 @@
 //! Keys, and the filters that select them. The syntax is MQTT's.
 
-use crate::{
-    base::error::{Error, Result},
-    wire::v2::values::{KeyHash, MAX_KEY, hash_key, is_key},
-};
+#![cfg_attr(not(feature = "net"), allow(dead_code))]
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::error::{Error, Result};
+
+pub(crate) const MAX_KEY: usize = 255;
+/// The most filters in `values.keys`.
+pub(crate) const MAX_FILTERS: usize = 16;
+
+pub(crate) fn is_key(key: &str) -> bool {
+    (1..=MAX_KEY).contains(&key.len()) && !key.contains(['\0', '+', '#'])
+}
 
 pub(crate) fn check_key(key: &str) -> Result<()> {
     check_text("key", key)?;
@@ -24,8 +33,17 @@ fn check_text(argument: &'static str, text: &str) -> Result<()> {
 }
 
 /// Levels with `/` between them. `+` matches one level, and a final `#` zero or more.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
 pub(crate) struct Filter(String);
+
+impl TryFrom<String> for Filter {
+    type Error = Error;
+
+    fn try_from(text: String) -> Result<Self> {
+        Self::parse(&text)
+    }
+}
 
 impl Filter {
     pub(crate) fn parse(text: &str) -> Result<Self> {
@@ -42,11 +60,36 @@ impl Filter {
     }
 
     /// The one key that a filter without wildcards matches.
-    pub(super) fn only_key(&self) -> Option<KeyHash> {
-        is_key(&self.0).then(|| hash_key(&self.0))
+    pub(crate) fn only_key(&self) -> Option<&str> {
+        is_key(&self.0).then_some(&self.0)
     }
 
-    pub(super) fn matches(&self, key: &str) -> bool {
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The levels before the first wildcard. This is among the [`prefixes`] of each matching key.
+    pub(crate) fn prefix(&self) -> &str {
+        match self.0.find(['+', '#']) {
+            Some(wildcard) => &self.0[..wildcard.saturating_sub(1)],
+            None => &self.0,
+        }
+    }
+
+    /// Whether some key matches both filters.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let mut ours = self.0.split('/');
+        let mut theirs = other.0.split('/');
+        loop {
+            match (ours.next(), theirs.next()) {
+                (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
+                (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
+                _ => return false,
+            }
+        }
+    }
+
+    pub(crate) fn matches(&self, key: &str) -> bool {
         let mut levels = key.split('/');
         for wanted in self.0.split('/') {
             if wanted == "#" {
@@ -58,6 +101,11 @@ impl Filter {
         }
         levels.next().is_none()
     }
+}
+
+/// A key's first levels, from none to all.
+pub(crate) fn prefixes(key: &str) -> impl Iterator<Item = &str> {
+    key.match_indices('/').map(|(at, _)| &key[..at]).chain(["", key])
 }
 
 #[cfg(test)]
@@ -79,6 +127,20 @@ mod tests {
         ] {
             let filter = Filter::parse(filter).unwrap();
             assert_eq!(Vec::from_iter(keys.into_iter().filter(|key| filter.matches(key))), expected, "{filter:?}");
+            assert!(expected.iter().all(|key| prefixes(key).any(|prefix| prefix == filter.prefix())), "{filter:?}");
+        }
+    }
+
+    #[test]
+    fn filters_overlap_if_a_key_matches_both() {
+        let keys = ["a", "b", "a/a", "a/b", "b/a", "b/b", "a/b/c"];
+        let filters = ["#", "+", "a", "b", "a/#", "a/+", "+/b", "b/a", "+/b/#", "a/b/c"];
+        let filters = filters.map(|text| Filter::parse(text).unwrap());
+        for one in &filters {
+            for other in &filters {
+                let expected = keys.iter().any(|key| one.matches(key) && other.matches(key));
+                assert_eq!(one.overlaps(other), expected, "{one:?}, {other:?}");
+            }
         }
     }
 
