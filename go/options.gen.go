@@ -473,6 +473,13 @@ func WithLogLockWait(value time.Duration) TopicOption {
 	return setting{"log.lock_wait", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
+// WithLogOutbox sets the option `log.outbox`. Whether a leaf's log takes no messages of others until the program reads
+// messages. A sensor then stores its own readings without downloading the topic's history. It needs
+// `delivery.publish_only`, and has no effect without a log. Default: false. Since 0.1.8.
+func WithLogOutbox(value bool) TopicOption {
+	return setting{"log.outbox", strconv.FormatBool(value)}.ofTopic()
+}
+
 // WithTimeoutsJoinPeerTimeout sets the option `timeouts.join_peer_timeout`. The timeout of a call that adds peers.
 // Default: 5s. Limits: 1ms to 365d.
 func WithTimeoutsJoinPeerTimeout(value time.Duration) TopicOption {
@@ -489,6 +496,13 @@ func WithTimeoutsBroadcastTimeout(value time.Duration) TopicOption {
 // broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
 func WithTimeoutsBroadcastNeighborsTimeout(value time.Duration) TopicOption {
 	return setting{"timeouts.broadcast_neighbors_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
+}
+
+// WithValuesKeys sets the option `values.keys`. Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the
+// values that match one, and the keys that it writes. A filter in this list has no comma, and no space at either end. It
+// needs `delivery.publish_only`. Default: none. Since 0.1.8.
+func WithValuesKeys(values ...string) TopicOption {
+	return setting{"values.keys", list(values)}.ofTopic()
 }
 
 // WithValuesSize sets the option `values.size`. The size limit of the topic's table of values, in bytes. Each key counts

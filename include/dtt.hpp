@@ -766,12 +766,20 @@ public:
     // How long a join waits for another process that has the log open, such as the worker that this one replaces.
     // Default: 0s.
     config &log_lock_wait(duration value) { return set("log.lock_wait", detail::time(value)); }
+    // Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+    // own readings without downloading the topic's history. It needs `delivery.publish_only`, and has no effect
+    // without a log. Default: false. Since 0.1.8.
+    config &log_outbox(bool value) { return set("log.outbox", value ? "true" : "false"); }
     // The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_join_peer_timeout(duration value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
     // The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_broadcast_timeout(duration value) { return set("timeouts.broadcast_timeout", detail::time(value)); }
     // The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_broadcast_neighbors_timeout(duration value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
+    // Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
+    // that it writes. A filter in this list has no comma, and no space at either end. It needs
+    // `delivery.publish_only`. Default: none. Since 0.1.8.
+    config &values_keys(const std::vector<std::string> &value) { return set("values.keys", detail::list("values.keys", value)); }
     // The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
     // also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
     // are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to

@@ -217,6 +217,12 @@ export interface LogOptions {
    * Default: 0s. Limits: 0s to 1d.
    */
   lockWait?: Duration;
+  /**
+   * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its own
+   * readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect without a log.
+   * Default: false.
+   */
+  outbox?: boolean;
 }
 
 /** Timeouts of a topic's calls. */
@@ -237,6 +243,12 @@ export interface ValuesOptions {
    * up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to 1024MiB.
    */
   size?: Size;
+  /**
+   * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys that it
+   * writes. A filter in this list has no comma, and no space at either end. It needs `delivery.publishOnly`. Default:
+   * none.
+   */
+  keys?: readonly string[];
 }
 
 /** The options of a topic. */

@@ -64,8 +64,10 @@ fn value(row: &Row, text: &str) -> OptionValue {
             options::parse_size(text).map_or_else(|| Either4::C(text.to_owned()), |size| Either4::B(size as f64))
         }
         Kind::Time => Either4::B(options::parse_time(text).unwrap_or_default().as_secs_f64() * 1000.0),
-        Kind::Hosts | Kind::Ids if text == "none" => Either4::D(Vec::new()),
-        Kind::Hosts | Kind::Sockets | Kind::Ids => Either4::D(text.split(',').map(str::to_owned).collect()),
+        Kind::Hosts | Kind::Ids | Kind::Filters if text == "none" => Either4::D(Vec::new()),
+        Kind::Hosts | Kind::Sockets | Kind::Ids | Kind::Filters => {
+            Either4::D(text.split(',').map(str::to_owned).collect())
+        }
         Kind::Relays if text != "disabled" => Either4::D(text.split(',').map(str::to_owned).collect()),
         _ => Either4::C(text.to_owned()),
     }

@@ -189,6 +189,10 @@ class LogConfig(Options, prefix="log."):
     authors with few messages. Limits: 1 to 4095MiB."""
     lock_wait: Duration = 0.0
     """How long a join waits for another process that has the log open, such as the worker that this one replaces."""
+    outbox: bool = False
+    """Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+    own readings without downloading the topic's history. It needs ``delivery.publish_only``, and has no effect
+    without a log. Since 0.1.8."""
 
 
 @dataclass(frozen=True)
@@ -211,6 +215,10 @@ class ValuesConfig(Options, prefix="values."):
     """The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
     also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
     are accepted up to twice the limit. All members should use the same value. Limits: 1KiB to 1024MiB."""
+    keys: Sequence[str] = ()
+    """Up to 16 filters, such as ``settings/pump-7``. A leaf then gets only the values that match one, and the keys
+    that it writes. A filter in this list has no comma, and no space at either end. It needs
+    ``delivery.publish_only``. Since 0.1.8."""
 
 
 @dataclass(frozen=True)

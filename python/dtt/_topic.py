@@ -556,12 +556,6 @@ class JoinOptions(TypedDict, total=False):
     """The member that may supply the access list, if the log of a managed topic has messages and no list."""
 
 
-class OutboxPath(str):
-    """The command's ``log``. With ``delivery.publish_only``, that log takes no messages of others until it is read."""
-
-    __slots__ = ()
-
-
 class Arguments:
     """The checked arguments of ``join``. Their ``repr`` shows no secret."""
 
@@ -604,7 +598,7 @@ class Arguments:
             _check_handler(self._on_request, self._cancel_abandoned)
         folder, shown = options.get("access_dir"), (options.get("nick"), options.get("status"))
         access = (None if folder is None else path_of("access_dir", folder), options.get("access_source"))
-        self._arguments = (name, secret, limit, config, self.rotation, shown, access, isinstance(log, OutboxPath))
+        self._arguments = (name, secret, limit, config, self.rotation, shown, access)
 
     def begin(self, node: _dtt.Node) -> _dtt.Call[_dtt.Topic]:
         return node.join(*self._arguments)

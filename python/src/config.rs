@@ -47,7 +47,7 @@ fn set(options: &mut Options, row: &Row, value: &Bound<'_, PyAny>) -> PyResult<(
             }
             word.into_owned()
         }
-        Kind::Hosts | Kind::Relays | Kind::Sockets | Kind::Ids => {
+        Kind::Hosts | Kind::Relays | Kind::Sockets | Kind::Ids | Kind::Filters => {
             options.set_list(row.key, &texts(row, value)?).map_err(Fault::from)?;
             return Ok(());
         }
@@ -110,8 +110,8 @@ fn value<'py>(py: Python<'py>, row: &Row, text: &str) -> PyResult<Bound<'py, PyA
         Kind::Count | Kind::Size | Kind::Port => options::parse_size(text).into_bound_py_any(py),
         Kind::Time => options::parse_time(text).unwrap_or_default().as_secs_f64().into_bound_py_any(py),
         Kind::Sockets if is_default => Ok(PyTuple::empty(py).into_any()),
-        Kind::Hosts | Kind::Ids if text == "none" => Ok(PyTuple::empty(py).into_any()),
-        Kind::Hosts | Kind::Sockets | Kind::Ids => {
+        Kind::Hosts | Kind::Ids | Kind::Filters if text == "none" => Ok(PyTuple::empty(py).into_any()),
+        Kind::Hosts | Kind::Sockets | Kind::Ids | Kind::Filters => {
             Ok(PyTuple::new(py, text.split(',').collect::<Vec<_>>())?.into_any())
         }
         Kind::Relays if !is_default && text != "disabled" => {

@@ -49,7 +49,7 @@ impl Node {
 
     /// Joins a topic by its name and secret, its id and secret, or a ticket. Returns a Topic. `shown` has the name and the status
     /// that other members see of this one, and `access` the options `access_dir` and `access_source`.
-    #[pyo3(signature = (place, secret, timeout, config, rotation, shown, access, is_outbox))]
+    #[pyo3(signature = (place, secret, timeout, config, rotation, shown, access))]
     #[allow(clippy::too_many_arguments, reason = "Python passes them")]
     fn join(
         &self,
@@ -60,7 +60,6 @@ impl Node {
         rotation: Option<Bound<'_, PyAny>>,
         shown: (Option<Bound<'_, PyAny>>, Option<Bound<'_, PyAny>>),
         access: (Option<PathBuf>, Option<Bound<'_, NodeId>>),
-        is_outbox: bool,
     ) -> PyResult<Call> {
         let (node, place) = (self.0.get()?.clone(), place::place(place, secret)?);
         let mut options = JoinOptions::default();
@@ -73,9 +72,6 @@ impl Node {
         }
         if let Some(rotation) = optional::<Rotation>(&rotation)? {
             options = options.rotation(rotation.get().handle());
-        }
-        if is_outbox {
-            options = options.outbox();
         }
         let access_dir = access.0;
         let access_source = access.1.map(|source| source.get().0);

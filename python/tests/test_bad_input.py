@@ -405,6 +405,8 @@ def _options() -> Iterator[tuple[str, Any, str]]:
         if key == "delivery.keepers":
             text = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
             value = [text]
+        if key == "values.keys":
+            value, text = ["settings/7", "all/#"], "settings/7,all/#"
         if key == "proxy":
             value = text = "http://proxy.example:3128"
         if str(field.type) == "bool":
@@ -428,7 +430,7 @@ def test_every_option_of_the_table_arrives(key: str, value: Any, text: str) -> N
     assert dtt.NodeConfig().with_options(f"{key}=default") == dtt.NodeConfig()
     with pytest.raises(dtt.InvalidArgumentError, match=f"^{key}: "):
         # A folder and a file may have any name.
-        dtt.NodeConfig().with_options(f"{key}={'' if isinstance(value, Path) else 'what nobody means'}")
+        dtt.NodeConfig().with_options(f"{key}={'' if isinstance(value, Path) else 'what+nobody means'}")
     if path[-1] != "enabled":
         with pytest.raises(TypeError, match=f"^{key}: .* is needed, not object"):
             _with(path, WRONG)

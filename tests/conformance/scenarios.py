@@ -797,6 +797,26 @@ async def values_beyond_a_limit_are_refused_and_nothing_is_lost(world: World) ->
 
 
 @scenario
+async def a_leaf_gets_only_the_values_of_its_filters(world: World) -> None:
+    do, begin = world.driver.do, world.driver.begin
+    host, _other = await world.pair()
+    for key in b"0/a", b"15/a", b"16/a":
+        await do("set", host.name, key, "", NO_TIMEOUT, b"1")
+    keys = "values.keys=" + ",".join(f"{number}/#" for number in range(16))
+    await begin("node", "none", f"{keys},16/#").fails(
+        Code.INVALID_ARGUMENT, "values.keys: 17 filters are given, 16 are"
+    )
+    for option in keys, "log.outbox=true":
+        join = begin("join", "none", (await world.node(option)).name, await do("create"), "", "", "")
+        await join.fails(Code.INVALID_ARGUMENT, "needs delivery.publish_only=true")
+    leaf = await world.meet(host, await world.node(keys, "log.outbox=true", "delivery.publish_only=true"))
+    assert table(await world.driver.items("values", leaf.name, b"#", NO_TIMEOUT)) == {b"0/a": b"1", b"15/a": b"1"}
+    for _ in range(TIMES):
+        await begin("values", leaf.name, b"16/a", NO_TIMEOUT).fails(Code.INVALID_ARGUMENT, "values.keys")
+        await begin("follow", leaf.name, b"16/a").fails(Code.INVALID_ARGUMENT, "values.keys")
+
+
+@scenario
 async def a_watch_tells_present_values_from_changes(world: World) -> None:
     do, begin = world.driver.do, world.driver.begin
     writer, _other = await world.pair()

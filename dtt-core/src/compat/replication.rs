@@ -18,7 +18,7 @@ use crate::{
     peers::{ControlRequest, FollowUp, Handlers, MAX_FRAME, Policy, Response, ResponseBody, StreamError},
     store::{Begun, Day, Has, Log, Stored, from_frame, to_frames},
     wire::v2::{
-        Known, Question, Wanted,
+        Detached, Known, Question, Wanted,
         replication::{GetHave, Hello},
     },
 };
@@ -71,6 +71,12 @@ impl Fallback for Client {
             let request = GetHave { author, session, number };
             async move { Bytes::from(vec![delivery.confirming(request).await.is_some().into()]) }.into_stream()
         });
+    }
+
+    /// If such a peer gets a payload elsewhere, the backlog keeps it for the fixed time that it grants any silent neighbor.
+    fn payload_taken(delivery: &Delivery, peer: &PeerId, payload: &Detached) {
+        delivery.update(|replica| replica.payload_taken(peer, payload));
+        delivery.acknowledged.notify_waiters();
     }
 
     async fn watch_legacy(&self) -> Result<(), StreamError> {

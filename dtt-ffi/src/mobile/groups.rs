@@ -381,6 +381,11 @@ pub struct LogConfig {
     /// Default: 0s.
     #[uniffi(default = None)]
     pub lock_wait: Option<Millis>,
+    /// Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+    /// own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
+    /// without a log. Default: false. Since 0.1.8.
+    #[uniffi(default = None)]
+    pub outbox: Option<bool>,
 }
 
 impl Record for LogConfig {
@@ -389,6 +394,7 @@ impl Record for LogConfig {
         set(options, "log.keep", &self.keep)?;
         set(options, "log.size", &self.size)?;
         set(options, "log.lock_wait", &self.lock_wait)?;
+        set(options, "log.outbox", &self.outbox)?;
         Ok(())
     }
 
@@ -398,6 +404,7 @@ impl Record for LogConfig {
             keep: get(options, "log.keep"),
             size: get(options, "log.size"),
             lock_wait: get(options, "log.lock_wait"),
+            outbox: get(options, "log.outbox"),
         }
     }
 }
@@ -442,15 +449,21 @@ pub struct ValuesConfig {
     /// 1024MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
+    /// Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
+    /// that it writes. A filter in this list has no comma, and no space at either end. It needs
+    /// `delivery.publishOnly`. Default: none. Since 0.1.8.
+    #[uniffi(default = None)]
+    pub keys: Option<Vec<String>>,
 }
 
 impl Record for ValuesConfig {
     fn set_all(&self, options: &mut Options) -> Outcome {
+        set(options, "values.keys", &self.keys)?;
         set(options, "values.size", &self.size)?;
         Ok(())
     }
 
     fn of(options: &Options) -> Self {
-        Self { size: get(options, "values.size") }
+        Self { keys: get(options, "values.keys"), size: get(options, "values.size") }
     }
 }

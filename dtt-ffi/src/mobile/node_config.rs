@@ -131,6 +131,7 @@ mod tests {
             (Kind::Relays, _) => "https://relay.example,https://other.example",
             (Kind::Sockets, _) => "127.0.0.1:7,[::1]:8",
             (Kind::Ids, _) => "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c",
+            (Kind::Filters, _) => "settings/7,all/#",
             (Kind::Proxy, _) => "http://proxy.example:3128",
             (Kind::Path, _) => "/tmp/dtt",
             other => panic!("a test is missing for {other:?}"),

@@ -29,6 +29,7 @@ static const char *another_value(const char *key) {
     if (strcmp(type, "list of host:port") == 0) return "192.0.2.1:1,router.example:2";
     if (strcmp(type, "list of address:port") == 0) return "127.0.0.1:7,[::1]:8";
     if (strcmp(type, "list of node ids") == 0) return "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
+    if (strcmp(type, "list of filters") == 0) return "settings/7,all/#";
     if (strcmp(type, "path") == 0) return "/var/lib/dtt";
     if (strcmp(type, "word, or list of URLs") == 0) return "https://relay.example";
     if (strcmp(type, "word, or URL") == 0) return "http://proxy.example:3128";
@@ -60,7 +61,7 @@ static void every_option(void) {
         char prefix[80];
         snprintf(prefix, sizeof prefix, "%s: ", key);
         /* A folder may have any name. */
-        const char *wrong = strcmp(dtt_config_about(key, DTT_ABOUT_TYPE), "path") == 0 ? "" : "what nobody means";
+        const char *wrong = strcmp(dtt_config_about(key, DTT_ABOUT_TYPE), "path") == 0 ? "" : "what+nobody means";
         FAILS(DTT_INVALID_ARGUMENT, prefix, dtt_config_set(config, key, wrong, &error));
         is_now(config, key, another_value(key));
         /* A topic takes a topic's, and refuses a node's by name. */

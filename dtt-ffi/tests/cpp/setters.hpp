@@ -69,8 +69,10 @@ static void every_setter(dtt::config &config) {
     CHECK(config.log_keep(7777ms).get("log.keep") == "7777ms");
     CHECK(config.log_size(777).get("log.size") == "777");
     CHECK(config.log_lock_wait(7777ms).get("log.lock_wait") == "7777ms");
+    CHECK(config.log_outbox(true).get("log.outbox") == "true");
     CHECK(config.timeouts_join_peer_timeout(7777ms).get("timeouts.join_peer_timeout") == "7777ms");
     CHECK(config.timeouts_broadcast_timeout(7777ms).get("timeouts.broadcast_timeout") == "7777ms");
     CHECK(config.timeouts_broadcast_neighbors_timeout(7777ms).get("timeouts.broadcast_neighbors_timeout") == "7777ms");
+    CHECK(config.values_keys({"settings/7", "all/#"}).get("values.keys") == "settings/7,all/#");
     CHECK(config.values_size(7777).get("values.size") == "7777");
 }

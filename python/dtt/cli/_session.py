@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 import dtt
 from dtt import blocking
-from dtt._topic import OutboxPath
 from dtt.cli import _files, _health, _offline, _options, _outbox, _signals
 from dtt.cli._console import Console, Terminal
 from dtt.cli._control import client, record, wire
@@ -74,6 +73,8 @@ class Target:
     def __init__(self, options: argparse.Namespace, topic: tuple[str | dtt.Ticket, bytes | None] | None = None) -> None:
         self._options, self._access = options, topic or access(options)
         self.config = _options.node(options, topic=self._access[0])
+        if self.config.topics.delivery.publish_only:
+            self.config = self.config.with_options("log.outbox=true")
         self.access_dir = _options.access_dir(options, self._access[0])
         self.is_managed = _options.is_managed(self._access[0])
         self.log: str | os.PathLike[str] | None = getattr(options, "log", None) or self.config.topics.log.path or None
@@ -176,8 +177,7 @@ class Target:
         self, holder: Holder, may_leave: bool, options: dtt.JoinOptions
     ) -> Generator[tuple[Host, Callable[[_health.Echo | None], None]], None, None]:
         with contextlib.closing(holder), blocking.Node(self.config) as node, holder.serving():
-            outbox = None if self.log is None else OutboxPath(os.fspath(self.log))
-            topic = self._join(node, {"log": outbox, **options})
+            topic = self._join(node, {"log": self.log, **options})
             log = None if topic.protocol == "v1" else self.log
 
             def share(echo: _health.Echo | None) -> None:

@@ -18,6 +18,7 @@ KINDS = {
     "address": _STRING,
     "choice": _STRING,
     "count": ("std::uint32_t value", "std::to_string(value)"),
+    "filters": _LIST,
     "flag": ("bool value", 'value ? "true" : "false"'),
     "hosts": _LIST,
     "ids": _LIST,
@@ -34,6 +35,7 @@ _NODE_ID = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
 SAMPLES = {
     "address": ('"192.0.2.1"', "192.0.2.1"),
     "count": ("17", "17"),
+    "filters": ('{"settings/7", "all/#"}', "settings/7,all/#"),
     "hosts": ('{"192.0.2.1:1", "router.example:2"}', "192.0.2.1:1,router.example:2"),
     "ids": (f'{{"{_NODE_ID}"}}', _NODE_ID),
     "path": ('"/tmp/dtt"', "/tmp/dtt"),

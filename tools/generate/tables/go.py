@@ -12,6 +12,7 @@ INITIALISMS = {"dht", "lan", "ms", "utf8"}
 KINDS = {
     "address": ("value netip.Addr", "value.String()"),
     "count": ("value int", "strconv.Itoa(value)"),
+    "filters": ("values ...string", "list(values)"),
     "flag": ("value bool", "strconv.FormatBool(value)"),
     "hosts": ("values ...string", "list(values)"),
     "ids": ("values ...NodeID", "list(values)"),

@@ -53,6 +53,7 @@ use super::millis::Millis;
 KINDS = {
     "address": "String",
     "count": "u32",
+    "filters": "Vec<String>",
     "flag": "bool",
     "hosts": "Vec<String>",
     "ids": "Vec<String>",

@@ -10,7 +10,18 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[3]
 FIRST_VERSION = "0.1.0"
 #: Options that came after their structure was released. Programs may pass fields by position, so these come last.
-APPENDED = {"forwarded_port", "ca_file", "proxy", "bbr", "light", "neighbors", "delivery.keepers", "log.lock_wait"}
+APPENDED = {
+    "forwarded_port",
+    "ca_file",
+    "proxy",
+    "bbr",
+    "light",
+    "neighbors",
+    "delivery.keepers",
+    "log.lock_wait",
+    "log.outbox",
+    "values.keys",
+}
 #: The fields of a node's options that are not in the table.
 TOPICS_DOC = "The options of topics that are joined without options of their own, the DHT's among them."
 

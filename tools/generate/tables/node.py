@@ -18,6 +18,7 @@ export type Size = number | `${number}${'KiB' | 'MiB'}`;
 KINDS = {
     "address": "string",
     "count": "number",
+    "filters": "readonly string[]",
     "flag": "boolean",
     "hosts": "readonly string[]",
     "ids": "readonly string[]",

@@ -74,6 +74,7 @@ class NodeOptions(TypedDict, total=False):
 #: The annotation and the default of each kind of option that has no value by default.
 OPTIONAL_KINDS = {
     "address": ("str | None", "None"),
+    "filters": ("Sequence[str]", "()"),
     "hosts": ("Sequence[str] | None", "None"),
     "ids": ("Sequence[str]", "()"),
     "path": ("str | PathLike[str] | None", "None"),

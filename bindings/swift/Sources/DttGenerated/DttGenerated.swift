@@ -5525,6 +5525,12 @@ public struct LogConfig: Equatable, Hashable {
      * Default: 0s.
      */
     public var lockWait: Millis?
+    /**
+     * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+     * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
+     * without a log. Default: false. Since 0.1.8.
+     */
+    public var outbox: Bool?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5544,11 +5550,17 @@ public struct LogConfig: Equatable, Hashable {
         /**
          * How long a join waits for another process that has the log open, such as the worker that this one replaces.
          * Default: 0s.
-         */lockWait: Millis? = nil) {
+         */lockWait: Millis? = nil,
+        /**
+         * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+         * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
+         * without a log. Default: false. Since 0.1.8.
+         */outbox: Bool? = nil) {
         self.path = path
         self.keep = keep
         self.size = size
         self.lockWait = lockWait
+        self.outbox = outbox
     }
 
 
@@ -5570,7 +5582,8 @@ public struct FfiConverterTypeLogConfig: FfiConverterRustBuffer {
                 path: FfiConverterOptionString.read(from: &buf),
                 keep: FfiConverterOptionTypeMillis.read(from: &buf),
                 size: FfiConverterOptionUInt32.read(from: &buf),
-                lockWait: FfiConverterOptionTypeMillis.read(from: &buf)
+                lockWait: FfiConverterOptionTypeMillis.read(from: &buf),
+                outbox: FfiConverterOptionBool.read(from: &buf)
         )
     }
 
@@ -5579,6 +5592,7 @@ public struct FfiConverterTypeLogConfig: FfiConverterRustBuffer {
         FfiConverterOptionTypeMillis.write(value.keep, into: &buf)
         FfiConverterOptionUInt32.write(value.size, into: &buf)
         FfiConverterOptionTypeMillis.write(value.lockWait, into: &buf)
+        FfiConverterOptionBool.write(value.outbox, into: &buf)
     }
 }
 
@@ -8335,6 +8349,12 @@ public struct ValuesConfig: Equatable, Hashable {
      * 1024MiB.
      */
     public var size: UInt32?
+    /**
+     * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
+     * that it writes. A filter in this list has no comma, and no space at either end. It needs
+     * `delivery.publishOnly`. Default: none. Since 0.1.8.
+     */
+    public var keys: [String]?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -8344,8 +8364,14 @@ public struct ValuesConfig: Equatable, Hashable {
          * also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
          * are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
          * 1024MiB.
-         */size: UInt32? = nil) {
+         */size: UInt32? = nil,
+        /**
+         * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
+         * that it writes. A filter in this list has no comma, and no space at either end. It needs
+         * `delivery.publishOnly`. Default: none. Since 0.1.8.
+         */keys: [String]? = nil) {
         self.size = size
+        self.keys = keys
     }
 
 
@@ -8364,12 +8390,14 @@ public struct FfiConverterTypeValuesConfig: FfiConverterRustBuffer {
     public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ValuesConfig {
         return
             try ValuesConfig(
-                size: FfiConverterOptionUInt32.read(from: &buf)
+                size: FfiConverterOptionUInt32.read(from: &buf),
+                keys: FfiConverterOptionSequenceString.read(from: &buf)
         )
     }
 
     public static func write(_ value: ValuesConfig, into buf: inout [UInt8]) {
         FfiConverterOptionUInt32.write(value.size, into: &buf)
+        FfiConverterOptionSequenceString.write(value.keys, into: &buf)
     }
 }
 

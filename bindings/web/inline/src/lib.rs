@@ -65,7 +65,7 @@ pub fn parse_options(text: &str) -> Result<Array> {
             _ if ["default", "disabled"].contains(&text) => None,
             Kind::Count | Kind::Size | Kind::Port => options::parse_size(text).map(|size| (size as f64).into()),
             Kind::Time => options::parse_time(text).map(|time| (time.as_secs_f64() * 1000.0).into()),
-            Kind::Hosts | Kind::Sockets | Kind::Relays | Kind::Ids => {
+            Kind::Hosts | Kind::Sockets | Kind::Relays | Kind::Ids | Kind::Filters => {
                 Some(array(text.split(',').filter(|it| *it != "none")).into())
             }
             _ => None,

@@ -9348,6 +9348,13 @@ data class LogConfig (
      * Default: 0s.
      */
     val `lockWait`: Millis? = null
+    ,
+    /**
+     * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
+     * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
+     * without a log. Default: false. Since 0.1.8.
+     */
+    val `outbox`: kotlin.Boolean? = null
 
 ){
 
@@ -9371,6 +9378,8 @@ data class LogConfig (
         fun size(value: Long): Builder = apply { record = record.copy(size = value.toUInt("size")) }
         /** See [LogConfig.lockWait]. */
         fun lockWait(value: java.time.Duration): Builder = apply { record = record.copy(lockWait = value.toKotlinDuration()) }
+        /** See [LogConfig.outbox]. */
+        fun outbox(value: kotlin.Boolean): Builder = apply { record = record.copy(outbox = value) }
 
         /** The options. */
         fun build(): LogConfig = record
@@ -9392,6 +9401,7 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalUInt.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
+            FfiConverterOptionalBoolean.read(buf),
         )
     }
 
@@ -9399,7 +9409,8 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalString.allocationSize(value.`path`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`keep`) +
             FfiConverterOptionalUInt.allocationSize(value.`size`) +
-            FfiConverterOptionalTypeMillis.allocationSize(value.`lockWait`)
+            FfiConverterOptionalTypeMillis.allocationSize(value.`lockWait`) +
+            FfiConverterOptionalBoolean.allocationSize(value.`outbox`)
     )
 
     override fun write(value: LogConfig, buf: ByteBuffer) {
@@ -9407,6 +9418,7 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalTypeMillis.write(value.`keep`, buf)
             FfiConverterOptionalUInt.write(value.`size`, buf)
             FfiConverterOptionalTypeMillis.write(value.`lockWait`, buf)
+            FfiConverterOptionalBoolean.write(value.`outbox`, buf)
     }
 }
 
@@ -11700,6 +11712,13 @@ data class ValuesConfig (
      * 1024MiB.
      */
     val `size`: kotlin.UInt? = null
+    ,
+    /**
+     * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
+     * that it writes. A filter in this list has no comma, and no space at either end. It needs
+     * `delivery.publishOnly`. Default: none. Since 0.1.8.
+     */
+    val `keys`: List<kotlin.String>? = null
 
 ){
 
@@ -11715,6 +11734,8 @@ data class ValuesConfig (
     class Builder internal constructor(private var record: ValuesConfig) {
         /** See [ValuesConfig.size]. */
         fun size(value: Long): Builder = apply { record = record.copy(size = value.toUInt("size")) }
+        /** See [ValuesConfig.keys]. */
+        fun keys(value: List<kotlin.String>): Builder = apply { record = record.copy(keys = value) }
 
         /** The options. */
         fun build(): ValuesConfig = record
@@ -11733,15 +11754,18 @@ public object FfiConverterTypeValuesConfig: FfiConverterRustBuffer<ValuesConfig>
     override fun read(buf: ByteBuffer): ValuesConfig {
         return ValuesConfig(
             FfiConverterOptionalUInt.read(buf),
+            FfiConverterOptionalSequenceString.read(buf),
         )
     }
 
     override fun allocationSize(value: ValuesConfig) = (
-            FfiConverterOptionalUInt.allocationSize(value.`size`)
+            FfiConverterOptionalUInt.allocationSize(value.`size`) +
+            FfiConverterOptionalSequenceString.allocationSize(value.`keys`)
     )
 
     override fun write(value: ValuesConfig, buf: ByteBuffer) {
             FfiConverterOptionalUInt.write(value.`size`, buf)
+            FfiConverterOptionalSequenceString.write(value.`keys`, buf)
     }
 }
 
