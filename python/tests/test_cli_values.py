@@ -76,6 +76,17 @@ def test_a_confirmed_write_beats_one_from_a_clock_that_was_ahead(shell: Shell, t
     assert keeper.values(wait=False)["key"].content == b"now"
 
 
+def test_a_device_writes_a_key_outside_of_its_filters(shell: Shell, tmp_path: Path) -> None:
+    keeper = shell.member(log=tmp_path / "keeper")
+    keeper.set("status/7", b"old")
+    (tmp_path / "options").write_text("values.keys=settings/7\n")
+    device = ("--config", tmp_path / "options", "--log", tmp_path / "outbox", *PATIENT)
+    assert shell.run("set", "status/7", "-m", "new", "--stores", "1", *device) == (0, b"", "")
+    assert keeper.values(wait=False)["status/7"].content == b"new"
+    code, _, errors = shell.run("get", "settings/8", *device)
+    assert (code, "values.keys" in errors) == (2, True), errors
+
+
 def test_a_write_succeeds_alone_only_with_a_log(shell: Shell, tmp_path: Path) -> None:
     log = ("--log", tmp_path / "log")
     for words in ("set", "key", "-m", "1"), ("get",):

@@ -93,13 +93,21 @@ class WriteValue(_Write):
             raise Failed(NOBODY, f"{error} (--wait)") from None
 
     def _look_up(self, host: Host) -> None:
+        is_written = False
         try:
-            host.topic.values(self.key, timeout=self.wait)
+            try:
+                host.topic.values(self.key, timeout=self.wait)
+            except dtt.InvalidArgumentError:
+                # A key outside of `values.keys` can be read only after this node has written it.
+                self._write(host, None)
+                is_written = True
+                host.topic.values(self.key, timeout=self.wait)
         except (dtt.TimeoutError, dtt.UnsupportedError, dtt.RefusedError) as error:
             problem = f"the key's present value cannot be looked up (--wait): {error}"
-            if not self.has_log:
-                raise Failed(NOBODY, f"nothing was written, since {problem}") from None
-            self._write(host, None)
+            if not is_written:
+                if not self.has_log:
+                    raise Failed(NOBODY, f"nothing was written, since {problem}") from None
+                self._write(host, None)
             host.topic.flush()
             raise Failed(NOBODY, f"written, but not confirmed (--stores {self.stores}), since {problem}") from None
 
