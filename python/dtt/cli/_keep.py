@@ -77,8 +77,8 @@ class _Entry:
     tried_at: float = 0
     told: list[str] = field(default_factory=list[str])
     """The trouble that the error output has shown."""
-    invited_at: dtt.NodeAddr | None = None
-    """The node's addresses in the file's invitation."""
+    invitation: str | None = field(default=None, repr=False)
+    """What its file in the folder of invitations has."""
     invitation_error: str | None = None
 
 
@@ -164,7 +164,7 @@ class _Keeper:
 
     def _join(self, entry: _Entry, ticket: dtt.Ticket) -> None:
         entry.ticket, entry.tried_at = ticket, time.monotonic()
-        entry.topic = entry.join_error = entry.invited_at = None
+        entry.topic = entry.join_error = entry.invitation = None
         try:
             nick, shared = self._options.nick, _options.access_dir(self._options, ticket)
             entry.topic = topic = _session.join(self._node, ticket, None, nick=nick, log=self._log, access_dir=shared)
@@ -176,13 +176,15 @@ class _Keeper:
 
     def _invite(self, name: str, entry: _Entry) -> None:
         """Writes the ticket with this node's addresses. It is a secret, so it goes to a file and not to the output."""
-        # The relay and the public address become known later, and may change.
-        address = self._node.address
-        if entry.topic is None or entry.topic.closed or entry.invited_at == address:
+        if entry.topic is None or entry.topic.closed:
+            return
+        # The relay, the public address and other keepers become known later, and may change.
+        invitation = f"{entry.topic.ticket(addresses=True)}\n"
+        if invitation == entry.invitation:
             return
         try:
-            _files.replace(self._invitations / name, f"{entry.topic.ticket(addresses=True)}\n".encode(), 0o600)
-            entry.invited_at, entry.invitation_error = address, None
+            _files.replace(self._invitations / name, invitation.encode(), 0o600)
+            entry.invitation, entry.invitation_error = invitation, None
         except OSError as error:
             entry.invitation_error = f"its file in {self._invitations} cannot be written: {error.strerror}"
 
