@@ -74,7 +74,8 @@ async def member(options: dict[str, Any]) -> None:
             place = {"name": dtt.Ticket.managed(node.id)}
         log = {"log": options["log"]} if "log" in options else {}
         serves = {"on_request": lambda request: request.content[::-1]} if "nick" in options else {}
-        async with node.join(**place, **log, **serves) as topic:
+        more = {"options": options["options"]} if "options" in options else {}
+        async with node.join(**place, **log, **serves, **more) as topic:
             if "nick" in options:
                 await topic.set_nick(options["nick"])
             hearing = asyncio.create_task(asyncio.sleep(0) if options.get("job") else hear(topic))
@@ -90,8 +91,12 @@ async def member(options: dict[str, Any]) -> None:
                         joined=[name for name in ("dht", "remembered", "given", "lan", "came") if getattr(found, name)]
                     )
                 elif isinstance(said, dict) and "set" in said:
-                    await topic.set(said["set"], b"", stores=1, timeout=PATIENCE)
+                    await topic.set(said["set"], said.get("content", "").encode(), stores=1, timeout=PATIENCE)
                     tell(stored=len(topic.neighbors))
+                elif isinstance(said, dict) and "sync" in said:
+                    is_complete = await node.sync(PATIENCE)
+                    value = topic.get(said["sync"])
+                    tell(synced=[is_complete, value and value.content.decode()])
                 elif isinstance(said, dict) and "confirm" in said:
                     await topic.confirm(await topic.broadcast(said["confirm"].encode()), stores=1, timeout=PATIENCE)
                     tell(confirmed=len(topic.neighbors))
@@ -195,6 +200,12 @@ class Member:
         """Says something that is answered once."""
         self.says(what)
         return self.wait(key, lambda told: [one[key] for one in told if key in one])[0]
+
+    def answers_anew(self, what: object, key: str) -> Any:
+        """Like `answers`, but ignores earlier answers."""
+        known = len(self.told)
+        self.says(what)
+        return self.wait(key, lambda told: [one[key] for one in told[known:] if key in one])[0]
 
     def hears(self, wanted: list[str], **details: bool) -> None:
         """Exactly these messages, in this order, and none is missed."""
@@ -424,8 +435,7 @@ def removed_writers(one: str, other: str, bootstrap: str) -> None:
             return Member(version, bootstrap=bootstrap, key_file=f"{folder}/{name}.key", log=f"{folder}/{name}", **options)
 
         def invitation(owner: Member) -> str:
-            owner.told = [told for told in owner.told if "invitation" not in told]
-            return str(owner.answers({"invite": "writer"}, "invitation"))
+            return str(owner.answers_anew({"invite": "writer"}, "invitation"))
 
         ann = start(one, "ann", owns=True, first=True)
         ann.ready()
@@ -485,6 +495,79 @@ def jobs(one: str, other: str, _: str) -> None:
             assert job.answers({"confirm": f"job {number}"}, "confirmed") >= 1
         keeper.hears([f"job {number}" for number in range(len(started))])
         for member in (*started, keeper):
+            member.ends()
+
+
+def two_keepers(one: str, other: str, _: str) -> None:
+    """Leaves of the other version send readings and get settings, also after one of their two keepers has stopped."""
+    with tempfile.TemporaryDirectory() as folder:
+        north = Member(one, first=True, log=f"{folder}/north")
+        south = Member(one, ticket=north.ready(), log=f"{folder}/south")
+        # This ticket names both keepers.
+        sensor, device = (Member(other, ticket=south.ready(), job=True) for _ in range(2))
+        device.says({"watch": "settings/#"})
+        sensor.answers({"confirm": "before"}, "confirmed")
+        north.hears(["before"])
+        south.hears(["before"])
+        north.answers({"set": "settings/before"}, "stored")
+        device.wait("setting", lambda told: {"changed": ["settings/before", True]} in told)
+        south.ends()
+        sensor.answers_anew({"confirm": "after"}, "confirmed")
+        north.hears(["before", "after"])
+        sensor.answers({"set": "settings/after"}, "stored")
+        device.wait("setting", lambda told: {"changed": ["settings/after", True]} in told)
+        for member in (sensor, device, north):
+            member.ends()
+
+
+def filtered_leaf(host: str, writer: str, _: str) -> None:
+    """With `values.keys`, a program sees only those values and its own, although a released host sends all."""
+    with tempfile.TemporaryDirectory() as folder:
+        keeper = Member(host, first=True, log=f"{folder}/log")
+        office = Member(writer, ticket=keeper.ready(), job=True)
+        for key in ("theirs/old", "mine/old"):
+            office.answers_anew({"set": key}, "stored")
+        leaf = Member(TODAY, ticket=keeper.ready(), job=True, options="values.keys=mine/#")
+        leaf.says({"watch": "#"})
+        assert leaf.answers({"values": "#"}, "values") == ["mine/old"]
+        leaf.answers({"set": "own"}, "stored")
+        for key in ("theirs/new", "mine/new"):
+            office.answers_anew({"set": key}, "stored")
+        leaf.wait("setting", lambda told: {"changed": ["mine/new", True]} in told)
+        wanted = ["mine/new", "mine/old", "own"]
+        assert leaf.answers_anew({"values": "#"}, "values") == wanted, leaf.told
+        assert {one["changed"][0] for one in leaf.told if "changed" in one} == set(wanted), leaf.told
+        assert office.answers({"values": "#"}, "values") == [*wanted, "theirs/new", "theirs/old"]
+        for member in (leaf, office, keeper):
+            member.ends()
+
+
+def outbox(then: str, _: str) -> None:
+    """A released keeper gets what a leaf with `log.outbox` has published in an earlier run, alone."""
+    with tempfile.TemporaryDirectory() as folder:
+        options = {"job": True, "log": f"{folder}/outbox", "options": "log.outbox=true"}
+        sensor = Member(TODAY, first=True, **options)
+        sensor.says("offline")
+        sensor.ends()
+        keeper = Member(then, first=True, log=f"{folder}/log")
+        sensor = Member(TODAY, ticket=keeper.ready(), **options)
+        assert sensor.answers({"sync": "unset"}, "synced") == [True, None], sensor.told
+        keeper.hears(["offline"])
+        sensor.answers({"confirm": "online"}, "confirmed")
+        keeper.hears(["offline", "online"])
+        sensor.ends()
+        keeper.ends()
+
+
+def refreshed_key(host: str, writer: str, _: str) -> None:
+    """`sync` gives a leaf that reads no values another member's change to a key that the leaf has written."""
+    with tempfile.TemporaryDirectory() as folder:
+        keeper = Member(host, first=True, log=f"{folder}/log")
+        leaf, office = (Member(version, ticket=keeper.ready(), job=True) for version in (TODAY, writer))
+        leaf.answers({"set": "key", "content": "first"}, "stored")
+        office.answers({"set": "key", "content": "second"}, "stored")
+        assert leaf.answers({"sync": "key"}, "synced") == [True, "second"], leaf.told
+        for member in (leaf, office, keeper):
             member.ends()
 
 
@@ -596,9 +679,11 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
         shared_values,
         shared_names,
         jobs,
+        filtered_leaf,
+        refreshed_key,
     ],
 }
-PAIRS["80433a76"] = [both_ways, *PAIRS["7d65a64c"]]
+PAIRS["80433a76"] = [both_ways, two_keepers, *PAIRS["7d65a64c"]]
 LAST = list(PAIRS)[-1]
 
 
@@ -611,6 +696,7 @@ def main() -> None:
         runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
     runs += [(values_across, ("ffc4d814",)), (behind_a_leaf, ("7d65a64c",))]
+    runs += [(outbox, (then,)) for then, checks in PAIRS.items() if jobs in checks]
     chosen = sys.argv[2:]
     if chosen in (["last"], ["earlier"]):
         wants_last = chosen.pop() == "last"
