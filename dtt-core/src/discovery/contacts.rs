@@ -1,6 +1,6 @@
 //! Having a neighbor does not mean having reached the topic. A node's *contacts* are the members of its ticket and the keepers that it
 //! knows. It redials them while no neighbor is a full member, while no member of its ticket has ever answered, or while all those keepers
-//! are unreachable. A leaf also redials the keepers while none of them is its host.
+//! are unreachable. A leaf also redials the keepers while none of them is its host, and a full member each unreachable keeper of its ticket.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -145,8 +145,10 @@ impl Contacts {
         let is_cut_off = self.full_members.is_empty() || !self.keepers.is_empty() && !reaches_keeper;
         let is_leaf = self.discovery.context.config.delivery().publish_only();
         let mut wanted = BTreeMap::new();
-        if is_cut_off || !self.has_ticket_answered {
-            for member in self.discovery.ticket_members() {
+        for member in self.discovery.ticket_members() {
+            // The devices that start later go to that keeper, and would form a second swarm around it.
+            let is_lost_keeper = self.keepers.iter().any(|keeper| keeper.address.id == member.id && !keeper.is_reachable);
+            if is_cut_off || !self.has_ticket_answered || is_lost_keeper && !is_leaf {
                 wanted.insert(member.id, (member.clone(), FoundBy::Given));
             }
         }
