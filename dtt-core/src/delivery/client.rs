@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     base::{
-        ids::SessionId,
+        ids::{PeerId, SessionId},
         probe,
         ranges::Ranges,
         time::{Instant, sleep, timeout, timeout_at},
@@ -53,6 +53,9 @@ pub(crate) enum Fetched {
 /// The same tasks toward a peer of an earlier release. `compat` provides them.
 pub(crate) trait Fallback {
     fn register_legacy(delivery: &Arc<Delivery>, handlers: &mut Handlers);
+
+    /// A payload has been pushed to a peer, or the peer has ended its download.
+    fn payload_taken(delivery: &Delivery, peer: &PeerId, payload: &Detached);
 
     async fn watch_legacy(&self) -> Result<(), StreamError>;
 

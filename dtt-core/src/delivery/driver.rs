@@ -74,8 +74,6 @@ pub(crate) struct DeliveryDriver {
     /// Calls that end once the events before them are delivered.
     answers: Vec<(CallId, SyncOutcome)>,
     timer: Timer,
-    /// Whether so many pushed payloads wait for neighbors that fetch them that no more are taken.
-    is_full: bool,
 }
 
 impl DeliveryDriver {
@@ -108,7 +106,6 @@ impl DeliveryDriver {
             fetches: 0,
             answers: Vec::new(),
             timer: Timer::after(Duration::ZERO),
-            is_full: false,
         }
     }
 
@@ -133,10 +130,9 @@ impl DeliveryDriver {
             .ok()
     }
 
-    /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk, or for a slow member
-    /// behind this one.
+    /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk.
     pub(crate) fn takes_messages(&self) -> bool {
-        !self.is_full && self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing())
+        self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing())
     }
 
     pub(crate) fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
@@ -233,9 +229,6 @@ impl DeliveryDriver {
             Some(address) = self.own_address.next() => self.apply(|replica| replica.set_address(address)),
             Ok(()) = self.neighborhood.changed() => self.follow_neighborhood(),
             () = delivery.changed.notified() => {}
-            () = delivery.payloads.wait_for_push_capacity(|| delivery.awaited_neighbors()), if self.is_full => {
-                self.is_full = false;
-            }
             _ = timer, if !is_asleep => {
                 self.apply(Replica::run);
                 delivery.publish_links();
@@ -341,9 +334,7 @@ impl DeliveryDriver {
     fn take(&mut self, message: Verified, pushed: Bytes, arrival: Arrival) -> bool {
         let is_new = self.apply(|replica| replica.receive(&message, arrival));
         if let Some(payload) = message.payload.filter(|it| is_new && it.length <= self.delivery.payloads.max() as u64) {
-            let (payloads, neighbors) = (&self.delivery.payloads, self.delivery.awaited_neighbors());
-            if payloads.take_pushed(message.id.author, payload, &pushed, &neighbors) {
-                self.is_full = !payloads.takes_pushed(&neighbors);
+            if self.delivery.payloads.take_pushed(payload, &pushed) {
                 self.fetched(message, Some(pushed));
             } else {
                 self.fetch(message);

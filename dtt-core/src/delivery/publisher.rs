@@ -7,9 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
+use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 
-use super::{batching::Batcher, gate::Gate, replica::Replica, service::Delivery, session::least_session, timers};
+use super::{batching::Batcher, client::{Client, Fallback}, gate::Gate, replica::Replica, service::Delivery, session::least_session, timers};
 use crate::{
     base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned, time::timeout},
     config::TopicConfig,
@@ -89,10 +90,7 @@ impl Publisher {
             }
             self.delivery.until(Replica::may_publish).await;
         }
-        let payload = match content.len() > self.max_inline {
-            true => Some(payloads.offer(content.clone(), || self.delivery.awaited_neighbors()).await),
-            false => None,
-        };
+        let payload = (content.len() > self.max_inline).then(|| payloads.load(&content));
         if let Some(log) = log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
             log.wait_for_capacity().await?;
         }
@@ -106,7 +104,11 @@ impl Publisher {
         self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
             Some(payload) => {
                 let delivery = self.delivery.clone();
-                permit.push(&message, &content, Box::new(move |to| delivery.payloads.pushed(&payload, *to.as_bytes())));
+                let on_push = move |to: EndpointId| {
+                    delivery.payloads.served.add(1);
+                    Client::payload_taken(&delivery, to.as_bytes(), &payload);
+                };
+                permit.push(&message, &content, Box::new(on_push));
             }
             None => permit.send(message),
         })

@@ -23,10 +23,11 @@ use crate::{
         ranges::Ranges,
         time::{sleep_until, timeout},
     },
+    gossip::MAX_PUSH,
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
     wire::v2::{
-        Detached, Envelope,
+        Detached,
         replication::{AwaitStored, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
     },
 };
@@ -91,20 +92,21 @@ impl Delivery {
         frames: impl Fn(Stored) -> Vec<Bytes> + Clone + Send + 'static,
     ) -> (ResponseBody, ResponseBody) {
         let mut logged = BTreeMap::new();
-        let (retained, total, mut cached) = {
+        let (retained, mut cached) = {
             let mut replica = self.replica();
             for (id, numbers) in &mut wanted {
                 let durable = numbers.within(&replica.store().durable(id));
                 *numbers = numbers.without(&durable);
                 logged.extend((!durable.is_empty()).then_some((*id, durable)));
             }
-            let (retained, total) = replica.read_backlog(&peer, &mut wanted);
+            let retained = replica.read_backlog(&peer, &mut wanted);
             replica.correct_offers(&peer, &wanted);
-            (retained, total, replica.store().memory.read(&wanted))
+            (retained, replica.store().memory.read(&wanted))
         };
-        self.credit(total);
+        self.credit();
+        // The peer gets a large payload faster from several members at once.
         let (whole, detached): (Vec<_>, Vec<_>) =
-            retained.into_iter().partition(|it| it.payload.is_some() || !Envelope::claims_detached(&it.envelope));
+            retained.into_iter().partition(|it| it.payload.as_ref().is_none_or(|payload| payload.len() <= MAX_PUSH));
         cached.extend(detached.into_iter().map(|it| it.envelope));
         cached.retain(|envelope| self.may_offer(envelope));
         let this = self.clone();
@@ -149,17 +151,26 @@ impl Delivery {
     }
 
     async fn payload(self: Arc<Self>, peer: PeerId, payload: Detached, more: FollowUp) -> BoxStream<'static, Bytes> {
+        self.credit();
         let retained = (!self.payloads.has(&payload)).then(|| self.replica().retained_payload(&payload));
-        retained.flatten().into_iter().for_each(|(author, content)| self.payloads.load(author, &content));
-        if let Some(log) = self.log.as_ref().filter(|_| !self.payloads.has(&payload))
-            && let Some((author, content)) = log.reader().payload(payload).await
-            && log.may_send(&peer, content.len())
-        {
-            self.payloads.load(author, &content);
+        if let Some(content) = retained.flatten() {
+            self.payloads.load(&content);
         }
-        let pays = self.clone();
-        let allows = move |bytes| pays.may_send(peer, bytes);
-        self.payloads.serve(payload, peer, more, allows).await
+        if let Some(log) = self.log.as_ref().filter(|_| !self.payloads.has(&payload))
+            && let Some((_, content)) = log.reader().payload(payload).await
+            && (self.payloads.has(&payload) || log.may_send(&peer, content.len()))
+        {
+            self.payloads.load(&content);
+        }
+        let this = self.clone();
+        let allows = move |bytes| this.may_send(peer, bytes);
+        let this = self.clone();
+        let end = stream::poll_fn(move |_| {
+            Client::payload_taken(&this, &peer, &payload);
+            Poll::Ready(None)
+        });
+        let frames = self.payloads.serve(payload, peer, more.chain(end).boxed(), allows).await;
+        frames.inspect(move |frame| self.update(|replica| replica.note_download(&peer, frame.len()))).boxed()
     }
 }
 

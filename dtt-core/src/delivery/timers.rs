@@ -118,18 +118,8 @@ pub(crate) const OFFLINE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How long a question about an unknown payload waits for the message that announces it.
 pub(crate) const ANNOUNCEMENT_WAIT: Duration = Duration::from_secs(1);
-/// Others have so much time to ask for a payload of this node.
-pub(crate) const OFFER_PERIOD: Duration = Duration::from_secs(30);
-/// So much if they have all of its pieces among them.
-pub(crate) const SPREAD_PERIOD: Duration = Duration::from_secs(2);
-/// A neighbor is waited for while it takes enough pieces in this time.
-pub(crate) const TAKER_INTERVAL: Duration = Duration::from_secs(30);
 /// An answer ends when nothing was wanted or could be offered for so long. It keeps the payload in memory.
 pub(crate) const SERVE_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-/// At closing, the neighbors have what they want if they have taken nothing for so long.
-pub(crate) const CLOSE_QUIET_PERIOD: Duration = Duration::from_millis(200);
-/// If they have never taken a payload, they want none after this time.
-pub(crate) const CLOSE_UNWANTED_AFTER: Duration = Duration::from_secs(1);
 
 /// The longest sleep of the driver while it has no deadline.
 pub(crate) const MAX_IDLE: Duration = Duration::from_secs(3600);

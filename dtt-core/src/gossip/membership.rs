@@ -15,7 +15,6 @@ use super::{channel::Sender, neighbor_kind::NeighborKind};
 use crate::{
     base::{
         error::{Error, Result},
-        ids::PeerId,
         sync::Unpoisoned,
         time::Instant,
     },
@@ -129,10 +128,6 @@ impl Membership {
 
     pub(crate) fn neighbors(&self) -> HashSet<EndpointId> {
         self.lock().neighbors.clone()
-    }
-
-    pub(crate) fn neighbor_ids(&self) -> Vec<PeerId> {
-        self.lock().neighbors.iter().map(|peer| *peer.as_bytes()).collect()
     }
 
     pub(crate) fn has_neighbors(&self) -> bool {

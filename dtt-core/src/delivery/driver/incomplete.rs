@@ -15,7 +15,7 @@ use crate::{
     },
     delivery::{
         control::GetPayload,
-        payloads::{MAX_OFFERED, source::Providers},
+        payloads::source::Providers,
         replica::{Arrival, Verified},
         timers,
     },
@@ -25,8 +25,7 @@ use crate::{
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
 /// that no other author waits for what does not exist.
 const MAX_WAITING: usize = 3 * MAX_WAITING_OF_ONE;
-/// An author may send so many at once.
-const MAX_WAITING_OF_ONE: usize = MAX_OFFERED;
+const MAX_WAITING_OF_ONE: usize = 4096;
 
 impl DeliveryDriver {
     pub(crate) fn end_fetch(&mut self, number: u64, content: Option<Bytes>) {
@@ -48,13 +47,11 @@ impl DeliveryDriver {
         });
     }
 
-    /// Caches a payload that came in a response, as long as this node offers its envelope from memory. That also ends an open fetch of
-    /// it, which would hide this node's copy from those who ask.
+    /// A payload that came in a response ends an open fetch of it, which would hide this node's copy from those who ask.
     pub(super) fn cache_payload(&self, id: SessionId, number: u64, content: &Bytes) {
         let is_same = |(other, _): &(Verified, _)| (other.id, other.number) == (id, number);
-        let is_offered = self.delivery.replica().store().memory.get(&id, number).is_some();
-        if is_offered || self.incomplete_of.contains_key(&id.author) && self.incomplete.values().any(is_same) {
-            self.delivery.payloads.load(id.author, content);
+        if self.incomplete_of.contains_key(&id.author) && self.incomplete.values().any(is_same) {
+            self.delivery.payloads.load(content);
         }
     }
 
@@ -94,7 +91,7 @@ impl DeliveryDriver {
             let around = || {
                 let mut neighbors = delivery.membership.neighbors();
                 neighbors
-                    .retain(|peer| *peer.as_bytes() == author || !delivery.replica().is_left_behind(peer.as_bytes()));
+                    .retain(|peer| *peer.as_bytes() == author || !delivery.membership.kind_of(peer).is_leaf());
                 // Without any neighbor, this node may be offline: the fetching waits.
                 let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
                 let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();

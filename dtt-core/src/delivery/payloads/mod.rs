@@ -5,7 +5,6 @@
 mod cache;
 mod fetching;
 pub(crate) mod inline;
-mod offers;
 mod payload;
 mod resuming;
 mod serving;
@@ -13,7 +12,6 @@ pub(crate) mod source;
 
 use std::{
     collections::HashMap,
-    pin::pin,
     sync::{Arc, Mutex, Weak},
 };
 
@@ -27,10 +25,9 @@ use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use self::{
     cache::Cache,
     fetching::Fetching,
-    offers::{MAX_WEIGHT, Offers, weight},
     payload::{Parts, Payload},
     serving::{REQUEST_COST, Serving},
-    source::{Providers, Source},
+    source::{MAX_WEIGHT, Providers, Source, weight},
 };
 use super::timers;
 use crate::{
@@ -47,24 +44,14 @@ use crate::{
 
 /// Concurrent fetches of large payloads. Small ones count by their weight.
 const MAX_FETCHES: usize = 32;
-/// Limits of the cache: entries, and bytes as a multiple of the largest payload. Fetching pauses at half the bytes, so that fetched
-/// payloads alone never block pushed ones, and with them all gossip.
-const MAX_CACHED: usize = 2 * MAX_OFFERED;
-const CACHE_FACTOR: usize = 16;
-const FETCH_CACHE_FACTOR: usize = 8;
-/// Payloads of this node that have to be kept for others, at most.
-pub(crate) const MAX_OFFERED: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Payloads {
     max: usize,
-    /// The bytes of recent payloads that stay cached even if no neighbor needs them.
-    retention: usize,
     log: Option<Arc<Log>>,
     cache: Mutex<Cache>,
     /// Notified of each payload that is kept.
     inserted: Notify,
-    offers: Arc<Offers>,
     fetches: Semaphore,
     /// The authors whose payloads are being fetched.
     sources: Mutex<HashMap<PeerId, Weak<Source>>>,
@@ -76,11 +63,9 @@ impl Payloads {
     pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
-            retention: max * CACHE_FACTOR,
             log: None,
-            cache: Cache::new().into(),
+            cache: Cache::new(max).into(),
             inserted: Notify::new(),
-            offers: Arc::new(Offers::new()),
             fetches: Semaphore::new(MAX_FETCHES * MAX_WEIGHT),
             sources: Mutex::default(),
             fetched: Counter::default(),
@@ -93,37 +78,13 @@ impl Payloads {
         Self { log, ..self }
     }
 
-    /// The retransmission cache offers so many bytes of messages, so their payloads have to stay as long.
-    pub(crate) fn with_min_retention(self, bytes: usize) -> Self {
-        Self { retention: self.retention.max(bytes), ..self }
-    }
-
     /// The largest payload, in bytes.
     pub(crate) fn max(&self) -> usize {
         self.max
     }
 
-    /// Caches a payload of this node for peers to fetch. While the cache is full, it waits for the neighbors to fetch earlier ones.
-    pub(crate) async fn offer(&self, content: Bytes, neighbors: impl Fn() -> Vec<PeerId>) -> Detached {
-        let (payload, hashes) = Detached::of(&content);
-        self.wait_for_capacity(content.len(), true, CACHE_FACTOR, &neighbors).await;
-        let parts = watch::Sender::new(Parts::all(hashes, &content));
-        let ordinal = self.offers.next_ordinal(None);
-        self.keep(Payload { payload, ordinal, parts, served: watch::Sender::default() }, &neighbors());
-        payload
-    }
-
-    /// A payload of this node is pushed to a neighbor, which then needs it no more.
-    pub(crate) fn pushed(&self, wanted: &Detached, peer: PeerId) {
-        let Some(payload) = self.get(wanted) else { return };
-        payload.served.send_modify(|served| served.pushed(peer, wanted));
-        self.offers.on_piece_served(peer, &payload.ordinal);
-        self.offers.on_response_end(peer, &payload);
-        self.served.add(1);
-    }
-
     /// Keeps a payload that came with its envelope, for those that fetch it. Returns false if it is too large, or not the right one.
-    pub(crate) fn take_pushed(&self, author: PeerId, wanted: Detached, content: &Bytes, neighbors: &[PeerId]) -> bool {
+    pub(crate) fn take_pushed(&self, wanted: Detached, content: &Bytes) -> bool {
         if content.is_empty() || content.len() > self.max {
             return false;
         }
@@ -131,90 +92,21 @@ impl Payloads {
         if payload != wanted {
             return false;
         }
-        // The same content may have been published before.
-        let served = self.get(&wanted).map(|existing| existing.served).unwrap_or_default();
-        let (parts, ordinal) =
-            (watch::Sender::new(Parts::all(hashes, content)), self.offers.next_ordinal(Some(author)));
-        self.keep(Payload { payload, ordinal, parts, served }, neighbors);
+        self.keep_whole(payload, Parts::all(hashes, content));
         self.fetched.add(1);
         true
-    }
-
-    /// Whether more payloads may be pushed to this node. Otherwise too many wait for a neighbor that fetches them.
-    pub(crate) fn takes_pushed(&self, neighbors: &[PeerId]) -> bool {
-        self.has_capacity(0, false, CACHE_FACTOR, neighbors)
-    }
-
-    /// Waits until [`Payloads::takes_pushed`].
-    pub(crate) async fn wait_for_push_capacity(&self, neighbors: impl Fn() -> Vec<PeerId>) {
-        self.wait_for_capacity(0, false, CACHE_FACTOR, neighbors).await;
-    }
-
-    /// Waits until there is capacity for another payload, of this node or of others.
-    async fn wait_for_capacity(&self, bytes: usize, is_own: bool, factor: usize, neighbors: impl Fn() -> Vec<PeerId>) {
-        loop {
-            let mut changed = pin!(self.offers.changed.notified());
-            changed.as_mut().enable();
-            if self.has_capacity(bytes, is_own, factor, &neighbors()) {
-                return;
-            }
-            let _ = timeout(timers::PAYLOAD_POLL_INTERVAL, changed).await;
-        }
-    }
-
-    /// Waits until the neighbors have what they want of this node's payloads.
-    pub(crate) async fn settled(&self, neighbors: impl Fn() -> Vec<PeerId>) {
-        let begin = Instant::now();
-        loop {
-            let mut changed = pin!(self.offers.changed.notified());
-            changed.as_mut().enable();
-            let neighbors = neighbors();
-            if neighbors.is_empty() || self.is_settled(&neighbors, begin) {
-                return;
-            }
-            let _ = timeout(timers::PAYLOAD_POLL_INTERVAL, changed).await;
-        }
-    }
-
-    /// Whether each payload of this node has reached a peer, and no upload is in progress. A neighbor that has been fetching is given time
-    /// to reach the last one. `begin` is when the wait started.
-    fn is_settled(&self, neighbors: &[PeerId], begin: Instant) -> bool {
-        let (cache, now, quiet) = (self.cache.lock().unpoisoned(), Instant::now(), self.offers.quiet_for(neighbors));
-        let own = cache.iter().filter(|payload| payload.ordinal.author.is_none());
-        // A log serves nobody once it is closed.
-        let mut needed = own.filter(|payload| self.offers.need(payload, neighbors, now, false));
-        needed.all(|payload| {
-            let served = payload.served.borrow();
-            let has_arrived = quiet > timers::CLOSE_QUIET_PERIOD && served.is_replicated();
-            let is_unwanted = quiet > timers::OFFER_PERIOD && begin.elapsed() > timers::CLOSE_UNWANTED_AFTER;
-            served.active == 0 && (has_arrived || is_unwanted)
-        })
-    }
-
-    /// Whether there is capacity for another payload beside those that have to be kept, within `factor` times the largest one.
-    fn has_capacity(&self, bytes: usize, is_own: bool, factor: usize, neighbors: &[PeerId]) -> bool {
-        let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
-        let (count, sum) =
-            cache.needed(is_own, |payload| self.offers.need(payload, neighbors, now, self.log.is_some()));
-        count == 0 || (sum + bytes <= self.max * factor && count < MAX_OFFERED)
     }
 
     /// Received and total bytes of the fetches in progress.
     pub(crate) fn progress(&self) -> (u64, u64) {
         let cache = self.cache.lock().unpoisoned();
-        let under_way = cache.iter().filter(|it| {
-            let parts = it.parts.borrow();
-            !parts.are_whole() && !parts.given_up
-        });
+        let under_way = cache.iter().filter(|payload| payload.is_downloading());
         under_way
             .fold((0, 0), |(received, all), payload| (received + payload.bytes() as u64, all + payload.payload.length))
     }
 
-    fn keep(&self, payload: Payload, neighbors: &[PeerId]) {
-        let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
-        cache.put(payload);
-        // This node's recent payloads cannot be evicted, but `offer` keeps them below the limit.
-        cache.trim(self.retention, MAX_CACHED, |payload| self.offers.need(payload, neighbors, now, self.log.is_some()));
+    fn keep(&self, payload: Payload) {
+        self.cache.lock().unpoisoned().put(payload);
         self.inserted.notify_waiters();
     }
 
@@ -226,18 +118,24 @@ impl Payloads {
         self.cache.lock().unpoisoned().get(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
     }
 
-    /// Keeps a payload from a log. That completes a fetch of it, for which other members may be waiting.
-    pub(crate) fn load(&self, author: PeerId, content: &Bytes) {
+    /// Cuts a payload into pieces for those that fetch it.
+    pub(crate) fn load(&self, content: &Bytes) -> Detached {
         let (payload, hashes) = Detached::of(content);
-        let all = Parts::all(hashes, content);
-        if let Some(existing) = self.get(&payload).filter(|existing| !existing.parts.borrow().given_up) {
-            return existing.parts.send_modify(|parts| {
+        self.keep_whole(payload, Parts::all(hashes, content));
+        payload
+    }
+
+    /// Also completes a fetch of the payload, for which other members may be waiting.
+    fn keep_whole(&self, payload: Detached, all: Parts) {
+        match self.get(&payload).filter(Payload::is_downloading) {
+            Some(existing) => existing.parts.send_modify(|parts| {
                 parts.hashes = all.hashes;
-                all.pieces.into_iter().flatten().enumerate().for_each(|(number, piece)| _ = parts.add(number, piece));
-            });
+                for (number, piece) in all.pieces.into_iter().flatten().enumerate() {
+                    parts.add(number, piece);
+                }
+            }),
+            None => self.keep(Payload { payload, parts: watch::Sender::new(all), served: watch::Sender::default() }),
         }
-        let (parts, ordinal) = (watch::Sender::new(all), self.offers.next_ordinal(Some(author)));
-        self.keep(Payload { payload, ordinal, parts, served: watch::Sender::default() }, &[]);
     }
 
     /// Waits briefly for a payload to enter the cache: a peer may request it before its envelope has arrived here.
@@ -265,8 +163,7 @@ impl Payloads {
             None if allows(REQUEST_COST) => self.find(&wanted).await,
             None => None,
         };
-        let (offers, served) = (self.offers.clone(), self.served.clone());
-        let serving = payload.and_then(|payload| Serving::new(payload, peer, more, Box::new(allows), offers, served));
+        let serving = payload.and_then(|payload| Serving::new(payload, peer, more, Box::new(allows), self.served.clone()));
         serving.map_or_else(|| stream::empty().boxed(), Serving::frames)
     }
 
@@ -303,8 +200,6 @@ impl Payloads {
         let source = self.source(author);
         let fetch = async {
             let permit = source.acquire(&wanted).await.ok()?;
-            // Backpressure: slower neighbors still need the earlier payloads.
-            self.wait_for_capacity(wanted.length as usize, false, FETCH_CACHE_FACTOR, || providers().neighbors).await;
             let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.ok()?;
             let begin = Instant::now();
             // Boxed, so that the many futures that wait for a permit stay small.
@@ -315,7 +210,7 @@ impl Payloads {
                     return Some(content);
                 }
                 // A message may arrive by gossip and in a history at once, and several messages may have the same content.
-                let download = || self.fetch_now(&source, author, wanted, providers, request);
+                let download = || self.fetch_now(&source, wanted, providers, request);
                 source.download(wanted).get_or_init(download).await.clone()
             })
             .await;
@@ -328,7 +223,6 @@ impl Payloads {
     async fn fetch_now<N, A, F>(
         &self,
         source: &Source,
-        author: PeerId,
         wanted: Detached,
         providers: N,
         request: A,
@@ -347,8 +241,8 @@ impl Payloads {
         let parts = watch::Sender::new(Parts { given_up: false, ..parts });
         // Pieces that were served earlier still count against each peer's free quota.
         let served = existing.map(|existing| existing.served).unwrap_or_default();
-        let payload = Payload { payload: wanted, ordinal: self.offers.next_ordinal(Some(author)), parts, served };
-        self.keep(payload.clone(), &providers().neighbors);
+        let payload = Payload { payload: wanted, parts, served };
+        self.keep(payload.clone());
         let given_up = GiveUp(self, &payload);
         let fetching = Fetching::new(&payload, source, &providers, request);
         let transfer = async { timeout(payload.transfer_timeout(), fetching.run()).await.unwrap_or(false) };
@@ -360,7 +254,7 @@ impl Payloads {
         payload.parts.send_modify(Parts::join);
         let content = payload.parts.borrow().whole.clone();
         // The full size may force evictions.
-        self.keep(payload, &providers().neighbors);
+        self.keep(payload);
         content
     }
 }
@@ -371,7 +265,7 @@ struct GiveUp<'a>(&'a Payloads, &'a Payload);
 impl Drop for GiveUp<'_> {
     fn drop(&mut self) {
         self.1.parts.send_modify(|parts| parts.given_up = true);
-        // Accounts for the received pieces. The next insertion evicts if necessary.
+        // Accounts for the received pieces.
         self.0.cache.lock().unpoisoned().put(self.1.clone());
     }
 }

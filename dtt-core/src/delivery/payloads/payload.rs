@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use tokio::sync::watch;
 
 use crate::{
-    base::{ids::PeerId, time::Instant},
+    base::ids::PeerId,
     wire::v2::Detached,
 };
 
@@ -19,31 +19,16 @@ const MAX_TRACKED_PEERS: usize = 1024;
 #[derive(Debug, Clone)]
 pub(super) struct Payload {
     pub(super) payload: Detached,
-    pub(super) ordinal: Ordinal,
     pub(super) parts: watch::Sender<Parts>,
     pub(super) served: watch::Sender<Served>,
-}
-
-/// The position of a payload among those of its author, in the order in which this node offered or fetched them.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Ordinal {
-    pub(super) at: Instant,
-    /// `None` if it is this node.
-    pub(super) author: Option<PeerId>,
-    pub(super) number: u64,
 }
 
 /// Who fetches a payload from this node.
 #[derive(Debug, Default)]
 pub(super) struct Served {
-    /// Responses in progress, and in total.
-    pub(super) active: u32,
+    /// The responses so far.
     pub(super) total: usize,
-    /// How many distinct pieces were served, and which.
-    spread: usize,
-    pieces: Vec<bool>,
     members: HashMap<PeerId, PeerUsage>,
-    is_replicated: bool,
 }
 
 /// What one peer was served.
@@ -51,14 +36,12 @@ pub(super) struct Served {
 struct PeerUsage {
     responses: u32,
     pieces: u32,
-    /// Whether it has reported its download complete.
-    is_done: bool,
 }
 
 impl Served {
     /// Records a new response. Returns whether it is within the peer's free quota.
     pub(super) fn begin(&mut self, peer: PeerId) -> bool {
-        (self.active, self.total) = (self.active + 1, self.total + 1);
+        self.total += 1;
         if self.members.len() >= MAX_TRACKED_PEERS && !self.members.contains_key(&peer) {
             return false;
         }
@@ -73,45 +56,10 @@ impl Served {
     }
 
     /// Records a served piece. Returns whether it is the peer's first.
-    pub(super) fn give(&mut self, peer: PeerId, number: u32) -> bool {
-        let number = number as usize;
-        if self.pieces.len() <= number {
-            self.pieces.resize(number + 1, false);
-        }
-        self.spread += usize::from(!std::mem::replace(&mut self.pieces[number], true));
+    pub(super) fn give(&mut self, peer: PeerId) -> bool {
         let Some(usage) = self.members.get_mut(&peer) else { return false };
         usage.pieces += 1;
         usage.pieces == 1
-    }
-
-    /// Records that a peer's download is complete.
-    pub(super) fn done(&mut self, peer: &PeerId) {
-        self.is_replicated = true;
-        self.members.get_mut(peer).into_iter().for_each(|usage| usage.is_done = true);
-    }
-
-    /// Records a push of the whole payload. The peer keeps its free quota, in case the push is lost.
-    pub(super) fn pushed(&mut self, peer: PeerId, payload: &Detached) {
-        if self.members.len() < MAX_TRACKED_PEERS {
-            self.members.entry(peer).or_default();
-        }
-        self.done(&peer);
-        self.spread = payload.pieces() as usize;
-        self.pieces = vec![true; self.spread];
-    }
-
-    pub(super) fn is_done(&self, peer: &PeerId) -> bool {
-        self.members.get(peer).is_some_and(|usage| usage.is_done)
-    }
-
-    /// Whether any peer has the whole payload.
-    pub(super) fn is_replicated(&self) -> bool {
-        self.is_replicated
-    }
-
-    /// Whether every piece was served to some peer, and no response is in progress. Peers can then complete it among themselves.
-    pub(super) fn is_spread(&self, payload: &Detached) -> bool {
-        self.active == 0 && self.spread as u64 == payload.pieces()
     }
 }
 
@@ -174,6 +122,11 @@ impl Payload {
     /// The timeout of a fetch or a response. It assumes at least 4 KiB/s, since a slower transfer would block others.
     pub(super) fn transfer_timeout(&self) -> Duration {
         Duration::from_secs(60 + self.payload.length / 4096)
+    }
+
+    pub(super) fn is_downloading(&self) -> bool {
+        let parts = self.parts.borrow();
+        !parts.are_whole() && !parts.given_up
     }
 
     /// Bytes that have arrived.

@@ -10,7 +10,6 @@ use futures_util::{
 use tokio::sync::watch;
 
 use super::{
-    offers::Offers,
     payload::{Parts, Payload},
 };
 use crate::{
@@ -40,7 +39,6 @@ pub(super) struct Serving {
     allows: Box<dyn FnMut(usize) -> bool + Send>,
     /// Whether frames other than pieces bypass the rate limit.
     is_free: bool,
-    offers: Arc<Offers>,
     members: Arc<Counter>,
     /// The deadline, so that a stalled peer cannot pin the payload in memory.
     deadline: Instant,
@@ -62,7 +60,6 @@ impl Serving {
         peer: PeerId,
         more: FollowUp,
         allows: Box<dyn FnMut(usize) -> bool + Send>,
-        offers: Arc<Offers>,
         members: Arc<Counter>,
     ) -> Option<Self> {
         let (mut offset, mut is_free) = (0.0, false);
@@ -80,7 +77,6 @@ impl Serving {
             more,
             allows,
             is_free,
-            offers,
             members,
             deadline,
             has_hashes,
@@ -105,7 +101,9 @@ impl Serving {
                 if !self.is_within_quota(piece) && !(self.allows)(frame.len()) {
                     return None;
                 }
-                piece.into_iter().for_each(|number| self.note_served(number));
+                if piece.is_some() && self.payload.served.send_if_modified(|served| served.give(self.peer)) {
+ self.members.add(1);
+}
                 return Some(frame);
             }
             if self.parts.borrow().given_up {
@@ -130,11 +128,7 @@ impl Serving {
 
     /// Queues requested pieces. `None` if the peer is done, or requests a piece twice or out of range.
     fn want(&mut self, more: Option<Option<Bytes>>) -> Option<()> {
-        let Some(numbers) = more else {
-            self.payload.served.send_modify(|served| served.done(&self.peer));
-            return None;
-        };
-        for number in v2::numbers(&numbers?)? {
+        for number in v2::numbers(&more??)? {
             let wanted = self.wanted.get_mut(number as usize).filter(|wanted| !**wanted)?;
             *wanted = true;
             self.queue.push_back(number);
@@ -161,19 +155,5 @@ impl Serving {
         let number = self.queue.remove(offset)?;
         let piece = parts.pieces[number as usize].clone()?;
         Some((Part::Piece(number, piece).to_bytes(), Some(number)))
-    }
-
-    fn note_served(&self, number: u32) {
-        self.offers.on_piece_served(self.peer, &self.payload.ordinal);
-        if self.payload.served.send_if_modified(|served| served.give(self.peer, number)) {
-            self.members.add(1);
-        }
-    }
-}
-
-impl Drop for Serving {
-    fn drop(&mut self) {
-        self.payload.served.send_modify(|served| served.active -= 1);
-        self.offers.on_response_end(self.peer, &self.payload);
     }
 }

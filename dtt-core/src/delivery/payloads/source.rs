@@ -11,7 +11,6 @@ use bytes::Bytes;
 use tokio::sync::{AcquireError, OnceCell, Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
-use super::offers::{MAX_WEIGHT, MAX_WINDOW, MIN_WINDOW, weight};
 use crate::{
     base::{ids::PeerId, sync::Unpoisoned, time::Instant, weak_map::WeakMap},
     delivery::timers,
@@ -19,6 +18,16 @@ use crate::{
 };
 
 const SCARCE_WINDOW: usize = 24;
+/// The initial window of concurrent fetches per author. It grows if payloads are small and arrive quickly.
+const MIN_WINDOW: usize = 4;
+/// Released nodes accept 64 concurrent requests across all topics.
+const MAX_WINDOW: usize = 48;
+/// A payload weighs one for each 32 KiB, and at most this. What is fetched at once weighs no more than [`MIN_WINDOW`] large ones.
+pub(super) const MAX_WEIGHT: usize = 16;
+
+pub(super) fn weight(payload: &Detached) -> usize {
+    payload.length.div_ceil(32 << 10).clamp(1, MAX_WEIGHT as u64) as usize
+}
 
 /// The peers that may supply a payload.
 #[derive(Debug, Clone, Default)]

@@ -1,17 +1,18 @@
-//! Flow control: the messages that a neighbor has yet to acknowledge, like the send buffer of TCP.
+//! Flow control: the messages that a neighbor has yet to acknowledge, with their payloads, like the send buffer of TCP.
 //!
 //! A slow neighbor fetches from here or from the log, and so holds nobody up. Only when it is further behind than they reach does this node
 //! stop publishing and delivering, which its own neighbors see in turn. A node waits only for those that are behind it in the same
 //! session, so waits form no cycle.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    num::NonZeroUsize,
-};
+mod neighbor;
+mod queue;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use lru::LruCache;
 
+pub(super) use self::neighbor::Retained;
+use self::{neighbor::Neighbor, queue::{Entry, Position, Queue, Rank}};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
@@ -29,16 +30,12 @@ use crate::{
 /// The window is this many of the largest payloads, and at least so many bytes.
 const WINDOW_PAYLOADS: u64 = 16;
 const MIN_WINDOW: u64 = 8 << 20;
-/// How far a publisher may be ahead of its fastest neighbor. It exceeds what 100 Mbit/s carry in a Have's round trip.
+/// How far a publisher's gossip may be ahead of its fastest neighbor. It exceeds what 100 Mbit/s carry in a Have's round trip.
 const MAX_LEAD: u64 = 6 << 20;
 /// A neighbor that lacks less is not behind.
 const SLACK: usize = 256 << 10;
-/// A slower neighbor is not waited for, unless it is the fastest.
-const MIN_BYTES_PER_MS: u64 = 52;
 /// What a message costs beside its bytes.
 const OVERHEAD: u64 = 128;
-/// Sessions in which a neighbor's position is remembered.
-const MAX_POSITIONS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -62,102 +59,11 @@ pub(super) struct Backlog {
 #[derive(Debug, Default)]
 struct Ranking {
     /// The neighbors whose lag the ranks count. Time changes who is waited for, so this may be outdated.
-    awaited: Vec<(PeerId, Flow)>,
+    awaited: Vec<PeerId>,
     /// The last one is trimmed first.
     queues: BTreeSet<(Rank, SessionId)>,
     /// The sum of the queues' awaited lags.
     lag: u64,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    /// The queue's bytes that nobody is waited for, or that a log has too.
-    spare: u64,
-    bytes: u64,
-}
-
-#[derive(Debug)]
-struct Neighbor {
-    /// It may be ahead of this node.
-    settled: LruCache<SessionId, u64>,
-    /// Until when it is waited for, and until when as the fastest one.
-    deadline: Millis,
-    active_until: Millis,
-    /// The queues that it reads.
-    reads: usize,
-    flow: Flow,
-}
-
-/// One session's messages. Offsets count its bytes.
-#[derive(Debug, Default)]
-struct Queue {
-    entries: VecDeque<Entry>,
-    bytes: u64,
-    end: Position,
-    /// Bytes of its payloads that are too large to be pushed. Their cache has its own flow control.
-    large: u64,
-    /// The neighbors that lack any of it, each with the time of its last progress.
-    readers: BTreeMap<PeerId, (Position, Millis)>,
-    /// Whether gossip may have skipped any of it for a slow neighbor. That neighbor then has to fetch the rest, however little it is.
-    may_be_skipped: bool,
-    /// What the [`Ranking`] has of this queue.
-    rank: Rank,
-    ranked_lag: u64,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-struct Position {
-    number: u64,
-    offset: u64,
-}
-
-#[derive(Debug)]
-struct Entry {
-    position: Position,
-    size: u64,
-    /// [`Queue::large`] before it.
-    large: u64,
-    at: Millis,
-    message: Stored,
-}
-
-impl Queue {
-    fn index_of(&self, number: u64) -> usize {
-        self.entries.partition_point(|entry| entry.position.number < number)
-    }
-
-    fn lag(&self, peer: &PeerId) -> u64 {
-        self.readers.get(peer).map_or(0, |(position, _)| self.end.offset - position.offset)
-    }
-
-    fn next_of(&self, peer: &PeerId) -> Option<&Entry> {
-        self.entries.get(self.index_of(self.readers.get(peer)?.0.number))
-    }
-
-    fn lag_with_large(&self, peer: &PeerId) -> u64 {
-        self.lag(peer) + self.next_of(peer).map_or(0, |entry| self.large - entry.large)
-    }
-
-    /// The lag of the slowest of these neighbors. One that gets no gossip has not asked the cache for large payloads yet.
-    fn greatest_lag(&self, neighbors: impl Iterator<Item = (PeerId, Flow)>) -> u64 {
-        #[cfg(test)]
-        tests::VISITS.set(tests::VISITS.get() + 1);
-        let lag = |(peer, flow)| if flow == Flow::Fetching { self.lag_with_large(&peer) } else { self.lag(&peer) };
-        neighbors.map(lag).max().unwrap_or(0)
-    }
-
-    /// The offset of a later number. It is interpolated where the entries are gone.
-    fn offset_of(&self, from: Position, number: u64) -> u64 {
-        let to = self.entries.get(self.index_of(number)).map_or(self.end, |entry| entry.position);
-        let share = (number - from.number) as f64 / (to.number - from.number) as f64;
-        from.offset + (to.offset.saturating_sub(from.offset) as f64 * share.min(1.0)) as u64
-    }
-
-    fn pop(&mut self) -> u64 {
-        let size = self.entries.pop_front().map_or(0, |entry| entry.size);
-        self.bytes -= size;
-        size
-    }
 }
 
 impl Backlog {
@@ -178,16 +84,11 @@ impl Backlog {
         }
     }
 
-    /// A neighbor that sends Haves.
-    pub(super) fn add_neighbor(&mut self, peer: PeerId) {
-        let settled = LruCache::sparse(MAX_POSITIONS);
-        self.neighbors.entry(peer).or_insert(Neighbor {
-            settled,
-            deadline: 0,
-            active_until: 0,
-            reads: 0,
-            flow: Flow::Blocking,
-        });
+    pub(super) fn add_neighbor(&mut self, peer: PeerId, retained: Retained) {
+        let neighbor = self.neighbors.entry(peer).or_insert_with(|| Neighbor::new(retained));
+        if retained == Retained::All {
+            neighbor.retained = retained;
+        }
     }
 
     pub(super) fn remove_neighbor(&mut self, peer: &PeerId) {
@@ -198,39 +99,37 @@ impl Backlog {
         self.neighbors.remove(peer);
     }
 
-    /// Retains a message that this node has published or delivered. Larger payloads are fetched from their own cache.
-    pub(super) fn push(&mut self, now: Millis, id: SessionId, number: u64, mut message: Stored) {
-        let large = message.payload.take_if(|payload| payload.len() > MAX_PUSH).map_or(0, |it| it.len() as u64);
+    /// Retains a message that this node has published or delivered.
+    pub(super) fn push(&mut self, now: Millis, id: SessionId, number: u64, message: Stored) {
         let size = message.size() as u64 + OVERHEAD;
-        self.total += size + large;
+        let has_payload = message.payload.is_some();
+        let unpushed = message.payload.as_ref().map(Bytes::len).filter(|length| *length > MAX_PUSH).unwrap_or(0);
+        self.total += size;
         for (peer, neighbor) in self.neighbors.iter_mut().filter(|(peer, _)| **peer != id.author) {
-            if neighbor.settled.peek(&id).is_none_or(|settled| *settled <= number) {
+            let is_retained = has_payload || neighbor.retained == Retained::All;
+            if is_retained && neighbor.settled.peek(&id).is_none_or(|settled| *settled <= number) {
                 let queue = self.queues.entry(id).or_default();
                 queue.readers.entry(*peer).or_insert_with(|| {
-                    if neighbor.reads == 0 {
-                        [neighbor.deadline, neighbor.active_until] = [now + ms(timers::ACK_TIMEOUT); 2];
-                    }
-                    neighbor.reads += 1;
+                    neighbor.begin_reading(now);
                     self.by_progress.insert((now, id, *peer));
-                    (Position { number, offset: queue.end.offset }, now)
+                    (Position { number, ..queue.end }, now)
                 });
             }
         }
         let Some(queue) = self.queues.get_mut(&id) else { return };
         // Without `delivery.in_order`, it may not be the last one.
         let at = if number >= queue.end.number { queue.entries.len() } else { queue.index_of(number) };
-        let offset = queue.entries.get(at).map_or(queue.end, |next| next.position).offset;
-        queue
-            .entries
-            .insert(at, Entry { position: Position { number, offset }, size, large: queue.large, at: now, message });
-        queue.large += large;
-        queue.end = Position { number: queue.end.number.max(number + 1), offset: queue.end.offset + size };
+        let position = Position { number, ..queue.entries.get(at).map_or(queue.end, |next| next.position) };
+        queue.entries.insert(at, Entry { position, size, at: now, message });
+        queue.end.number = queue.end.number.max(number + 1);
+        queue.end.offset += size;
+        queue.end.gossiped += size - unpushed as u64;
         queue.bytes += size;
-        if queue.end.offset + queue.large > slack() {
+        if queue.end.gossiped > slack() {
             self.busy.insert(id);
         }
         self.bytes += size;
-        queue.may_be_skipped |= self.bytes > SLACK as u64;
+        queue.may_be_skipped |= has_payload || self.bytes > SLACK as u64;
         self.rank(id);
         self.update_awaited(now);
         self.trim();
@@ -250,7 +149,7 @@ impl Backlog {
     /// Enters a queue's present state into the ranking.
     fn rank(&mut self, id: SessionId) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
-        let lag = queue.greatest_lag(self.ranking.awaited.iter().copied());
+        let lag = greatest_lag(queue, self.ranking.awaited.iter().copied());
         self.ranking.lag = self.ranking.lag - queue.ranked_lag + lag;
         queue.ranked_lag = lag;
         let needed = if self.waits && self.retention == self.window { lag } else { 0 };
@@ -283,22 +182,24 @@ impl Backlog {
         else {
             return;
         };
-        let offset = queue.offset_of(from, settled);
-        neighbor.active_until = now + ms(timers::ACK_TIMEOUT);
-        let large = queue.entries.get(queue.index_of(settled)).map_or(queue.large, |entry| entry.large);
-        let large = large.saturating_sub(queue.next_of(peer).map_or(large, |entry| entry.large));
-        let earned = ((offset - from.offset + large) / MIN_BYTES_PER_MS) as Millis;
-        // A debt is carried, or each acknowledgment of a very slow neighbor would renew the wait.
-        neighbor.deadline = neighbor.active_until.min(neighbor.deadline.max(now - ms(timers::ACK_TIMEOUT)) + earned);
+        let position = queue.position_of(from, settled);
+        neighbor.note_acknowledged(now, position.offset - from.offset);
         self.by_progress.remove(&(progress_at, id, *peer));
         if settled >= queue.end.number {
             queue.readers.remove(peer);
             neighbor.reads -= 1;
         } else {
-            queue.readers.insert(*peer, (Position { number: settled, offset }, now));
+            queue.readers.insert(*peer, (position, now));
             self.by_progress.insert((now, id, *peer));
         }
         self.release(&id);
+    }
+
+    /// A neighbor has been sent so many bytes of a payload.
+    pub(super) fn note_download(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
+        if let Some(neighbor) = self.neighbors.get_mut(peer) {
+            neighbor.note_download(now, bytes);
+        }
     }
 
     fn remove_reader(&mut self, id: &SessionId, peer: &PeerId) {
@@ -327,12 +228,12 @@ impl Backlog {
     }
 
     /// The neighbors that are waited for.
-    fn awaited(&self, now: Millis) -> impl Iterator<Item = (PeerId, Flow)> {
-        self.neighbors.iter().filter(move |(_, it)| now < it.deadline).map(|(peer, it)| (*peer, it.flow))
+    fn awaited(&self, now: Millis) -> impl Iterator<Item = PeerId> {
+        self.neighbors.iter().filter(move |(_, it)| now < it.deadline).map(|(peer, _)| *peer)
     }
 
     fn awaited_lag(&self, now: Millis, queue: &Queue) -> u64 {
-        queue.greatest_lag(self.awaited(now))
+        greatest_lag(queue, self.awaited(now))
     }
 
     /// The sum of all queues' awaited lags.
@@ -343,15 +244,25 @@ impl Backlog {
         self.queues.values().map(|queue| self.awaited_lag(now, queue)).sum()
     }
 
-    /// The lag of the fastest neighbor that takes anything.
+    /// The neighbors that lack nothing, or take anything.
+    fn active(&self, now: Millis) -> impl Iterator<Item = (&PeerId, &Neighbor)> {
+        self.neighbors.iter().filter(move |(_, it)| it.reads == 0 || now < it.active_until)
+    }
+
+    /// The lag of the fastest neighbor.
     fn least_lag(&self, now: Millis, queue: &Queue) -> u64 {
-        let active = self.neighbors.iter().filter(|(_, it)| it.reads == 0 || now < it.active_until);
-        active.map(|(peer, _)| queue.lag(peer)).min().unwrap_or(0)
+        self.active(now).map(|(peer, _)| queue.lag(peer)).min().unwrap_or(0)
+    }
+
+    /// The same in gossip, among the neighbors that gossip may skip.
+    fn least_gossip_lag(&self, now: Millis, queue: &Queue) -> u64 {
+        let skippable = self.active(now).filter(|(_, it)| it.retained == Retained::All);
+        skippable.map(|(peer, _)| queue.gossip_lag(peer)).min().unwrap_or(0)
     }
 
     /// A session with a small share always goes on, so that a busy author does not block the others.
     fn is_within(&self, now: Millis, id: &SessionId, limit: u64) -> bool {
-        let Some(queue) = self.queues.get(id).filter(|it| self.waits && self.bytes + it.large >= self.window / 2)
+        let Some(queue) = self.queues.get(id).filter(|_| self.waits && self.bytes >= self.window / 2)
         else {
             return true;
         };
@@ -364,34 +275,32 @@ impl Backlog {
 
     /// An author stops before the others do, so that its messages do not queue at fast members.
     pub(super) fn may_publish(&self, now: Millis, id: &SessionId) -> bool {
-        let lead = self.queues.get(id).map_or(0, |queue| self.least_lag(now, queue));
-        lead < MAX_LEAD && self.is_within(now, id, self.retention / 4 * 3)
+        let Some(queue) = self.queues.get(id) else { return true };
+        let limit = self.retention / 4 * 3;
+        self.least_gossip_lag(now, queue) < MAX_LEAD && self.least_lag(now, queue) < limit && self.is_within(now, id, limit)
     }
 
     /// Whether a neighbor that is waited for may have to fetch messages of a session.
     pub(super) fn is_fetched(&self, now: Millis, id: &SessionId) -> bool {
         self.queues.get(id).is_some_and(|queue| {
-            let lag = if self.waits { self.awaited_lag(now, queue) } else { self.least_lag(now, queue) };
+            let lag = if self.waits { self.awaited_lag(now, queue) } else { self.least_lag(now, queue).max(self.least_gossip_lag(now, queue)) };
             lag > 0 && (queue.may_be_skipped || self.neighbors.values().any(|it| it.flow == Flow::Fetching))
         })
     }
 
-    /// Whether the cache of payloads need not wait for a neighbor: it is far behind, and skips them or finds them in the log.
-    pub(super) fn is_left_behind(&self, peer: &PeerId) -> bool {
-        let is_behind = |queue: &Queue| {
-            let (lag, margin) = (queue.lag_with_large(peer), self.window / 4);
-            lag > margin
-                && (!self.waits || lag < self.retention - self.window)
-                && self.neighbors.keys().any(|other| queue.lag_with_large(other) + margin < lag)
-        };
-        (!self.waits || self.retention > self.window) && self.busy_queues().any(is_behind)
+    pub(super) fn payload(&self, payload: &Detached) -> Option<Bytes> {
+        let mut entries = self.queues.values().flat_map(|queue| &queue.entries);
+        entries.find(|entry| entry.has_payload(payload))?.message.payload.clone()
     }
 
-    /// A retained payload, with its author.
-    pub(super) fn payload(&self, payload: &Detached) -> Option<(PeerId, Bytes)> {
-        let all = self.queues.iter().flat_map(|(id, it)| it.entries.iter().map(|entry| (id.author, &entry.message)));
-        let mut whole = all.filter_map(|(author, message)| Some((author, message, message.payload.as_ref()?)));
-        whole.find(|(_, message, _)| message.detached() == Some(*payload)).map(|(author, _, it)| (author, it.clone()))
+    /// The first message with this payload that a neighbor lacks, and the number of the next one with any payload.
+    pub(super) fn after_payload(&self, peer: &PeerId, payload: &Detached) -> Option<(SessionId, u64)> {
+        self.queues.iter().find_map(|(id, queue)| {
+            let mut lacking = queue.entries.range(queue.index_of(queue.readers.get(peer)?.0.number)..);
+            lacking.find(|entry| entry.has_payload(payload))?;
+            let next = lacking.find(|entry| entry.message.payload.is_some());
+            Some((*id, next.map_or(queue.end, |entry| entry.position).number))
+        })
     }
 
     /// A superset of what is retained for a neighbor.
@@ -422,7 +331,8 @@ impl Backlog {
 
     /// How soon [`Backlog::run`] is due.
     pub(super) fn interval(&self) -> Option<Millis> {
-        let is_busy = self.bytes > slack() || self.neighbors.values().any(|it| it.flow != Flow::Buffered);
+        let may_change = |it: &Neighbor| it.retained == Retained::All && it.flow != Flow::Buffered;
+        let is_busy = self.bytes > slack() && !self.busy.is_empty() || self.neighbors.values().any(may_change);
         (is_busy || self.bytes > 0).then(|| ms(if is_busy { timers::TICK } else { timers::BACKLOG_TIMEOUT }))
     }
 
@@ -432,11 +342,18 @@ impl Backlog {
             && now >= progress_at + ms(timers::BACKLOG_TIMEOUT)
         {
             self.by_progress.pop_first();
-            self.remove_reader(&id, &peer);
+            let downloaded_at = self.neighbors.get(&peer).and_then(|it| it.downloaded_at).filter(|at| *at > progress_at);
+            match downloaded_at.zip(self.queues.get_mut(&id).and_then(|queue| queue.readers.get_mut(&peer))) {
+                Some((at, (_, progress_at))) => {
+                    *progress_at = at;
+                    self.by_progress.insert((at, id, peer));
+                }
+                None => self.remove_reader(&id, &peer),
+            }
         }
         let is_behind = |peer: &PeerId, queue: &Queue| {
-            queue.lag(peer) > self.least_lag(now, queue) + slack()
-                && (queue.lag(peer) > self.window / 2
+            queue.gossip_lag(peer) > self.least_gossip_lag(now, queue) + slack()
+                && (queue.gossip_lag(peer) > self.window / 2
                     || queue.next_of(peer).is_none_or(|entry| now > entry.at + ms(timers::BEHIND_AFTER)))
         };
         let change = |(peer, neighbor): (&PeerId, &Neighbor)| {
@@ -444,7 +361,7 @@ impl Backlog {
             let is_fetching = now < neighbor.active_until && self.busy_queues().any(|queue| is_behind(peer, queue));
             Some((*peer, if is_fetching { Flow::Fetching } else { Flow::Buffered })).filter(|it| it.1 != neighbor.flow)
         };
-        let changes: Vec<_> = self.neighbors.iter().filter_map(change).collect();
+        let changes: Vec<_> = self.neighbors.iter().filter(|(_, it)| it.retained == Retained::All).filter_map(change).collect();
         for (peer, flow) in &changes {
             if *flow == Flow::Fetching {
                 probe::reached("fell_behind");
@@ -456,149 +373,15 @@ impl Backlog {
     }
 }
 
+fn greatest_lag(queue: &Queue, neighbors: impl Iterator<Item = PeerId>) -> u64 {
+    #[cfg(test)]
+    tests::VISITS.set(tests::VISITS.get() + 1);
+    neighbors.map(|peer| queue.lag(&peer)).max().unwrap_or(0)
+}
+
 fn slack() -> u64 {
     probe::limit("backlog_slack", SLACK) as u64
 }
 
 #[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use rand::{RngExt, SeedableRng, rngs::StdRng};
-
-    use super::*;
-
-    thread_local! {
-        /// How often the lag of a queue was computed.
-        pub(super) static VISITS: Cell<u64> = const { Cell::new(0) };
-    }
-
-    const ID: SessionId = SessionId { author: [0; 32], session: 1, signed: true };
-    const FAST: PeerId = [1; 32];
-    const SLOW: PeerId = [2; 32];
-
-    /// So many messages that cost 1 KiB each, and two neighbors that lack them.
-    fn with(count: u64) -> Backlog {
-        let mut backlog = Backlog::new(&DeliveryConfig::default(), 0);
-        [FAST, SLOW].into_iter().for_each(|peer| backlog.add_neighbor(peer));
-        let empty = Stored::new(&Bytes::new(), &Bytes::new(), false).size() + OVERHEAD as usize;
-        let message = Stored::new(&vec![0; 1024 - empty].into(), &Bytes::new(), false);
-        (0..count).for_each(|number| backlog.push(0, ID, number, message.clone()));
-        backlog
-    }
-
-    #[test]
-    fn an_author_leads_its_fastest_neighbor_by_less_than_6_mib() {
-        assert_eq!([6143, 6144].map(|count| with(count).may_publish(0, &ID)), [true, false]);
-    }
-
-    #[test]
-    fn nobody_waits_for_a_neighbor_below_52_kb_a_second() {
-        for (kib_a_second, is_awaited) in [(51, true), (46, false)] {
-            let mut backlog = with(16_000);
-            backlog.acknowledge(0, &FAST, ID, 16_000);
-            (1..=60).for_each(|second| backlog.acknowledge(second * 1000, &SLOW, ID, second as u64 * kib_a_second));
-            assert_eq!(!backlog.may_publish(60_000, &ID), is_awaited);
-        }
-    }
-
-    #[test]
-    fn the_last_message_of_a_burst_is_waited_for_and_a_few_messages_are_left_to_gossip() {
-        for (count, is_fetched) in [(256, false), (257, true)] {
-            let mut backlog = with(count);
-            backlog.acknowledge(0, &FAST, ID, count);
-            backlog.acknowledge(0, &SLOW, ID, count - 1);
-            assert_eq!(backlog.is_fetched(0, &ID), is_fetched);
-            backlog.acknowledge(0, &SLOW, ID, count);
-            assert!(!backlog.is_fetched(0, &ID));
-        }
-    }
-
-    #[test]
-    fn short_sessions_beside_a_silent_neighbor_are_not_looked_at_until_they_expire() {
-        let mut backlog = with(257);
-        let message = Stored::new(&vec![0; 100].into(), &Bytes::new(), false);
-        for session in 2..1002 {
-            backlog.push(session as Millis, SessionId { session, ..ID }, 0, message.clone());
-        }
-        assert_eq!(backlog.busy_queues().count(), 1);
-        backlog.run(120_501);
-        assert_eq!((backlog.queues.len(), backlog.by_progress.len(), backlog.busy.len()), (500, 1000, 0));
-        backlog.remove_neighbor(&FAST);
-        assert_eq!((backlog.queues.len(), backlog.by_progress.len()), (500, 500));
-    }
-
-    #[test]
-    fn a_message_in_a_full_backlog_visits_a_few_queues_however_many_a_silent_neighbor_lacks() {
-        const SESSIONS: u64 = 1500;
-        let message = Stored::new(&vec![0; 16 << 10].into(), &Bytes::new(), false);
-        // The silent neighbor is waited for during its first 4 s.
-        for ms_per_session in [0, 10] {
-            let mut backlog = with(0);
-            VISITS.set(0);
-            for session in 0..SESSIONS {
-                let now = session as Millis * ms_per_session;
-                let id = SessionId { session, ..ID };
-                for number in 0..2 {
-                    backlog.push(now, id, number, message.clone());
-                    backlog.may_deliver(now, &id);
-                }
-                backlog.acknowledge(now, &FAST, id, 2);
-            }
-            assert!(backlog.bytes < backlog.total && backlog.queues.len() as u64 == SESSIONS);
-            assert!(VISITS.get() < 10 * SESSIONS, "{} visits", VISITS.get());
-        }
-    }
-
-    #[test]
-    fn the_ranking_equals_a_scan_of_all_queues() {
-        let mut rng = StdRng::seed_from_u64(1);
-        let content = Bytes::from(vec![0; 1 << 20]);
-        let mut backlog = with(0);
-        let mut ends = [0_u64; 8];
-        let mut now = 0;
-        let mut compared = 0;
-        for _ in 0..3000 {
-            now += rng.random_range(0..400);
-            let session = rng.random_range(0..ends.len());
-            let id = SessionId { session: session as u64, ..ID };
-            let peer = if rng.random_ratio(1, 8) { SLOW } else { FAST };
-            match rng.random_range(0..100) {
-                0 => {
-                    backlog.remove_neighbor(&peer);
-                    backlog.add_neighbor(peer);
-                }
-                1..10 => _ = backlog.run(now),
-                10..40 => backlog.acknowledge(now, &peer, id, ends[session].saturating_sub(rng.random_range(0..3))),
-                _ => {
-                    let envelope = content.slice(..rng.random_range(0..content.len()));
-                    let payload = rng.random_ratio(1, 4).then(|| content.clone());
-                    backlog.push(now, id, ends[session], Stored { envelope, payload, replayed: false, late: false });
-                    ends[session] += 1;
-                }
-            }
-            let mut ranks = BTreeSet::new();
-            let mut total = 0;
-            for (id, queue) in &backlog.queues {
-                let lag = backlog.awaited_lag(now, queue);
-                ranks.insert((Rank { spare: queue.bytes.saturating_sub(lag), bytes: queue.bytes }, *id));
-                total += lag;
-            }
-            assert_eq!(backlog.total_awaited_lag(now), total);
-            if backlog.is_ranking_current(now) {
-                assert_eq!(backlog.ranking.queues, ranks);
-                compared += 1;
-            }
-        }
-        assert!(compared > 1000, "{compared}");
-    }
-
-    #[test]
-    fn nothing_is_retained_after_two_minutes_without_progress() {
-        let mut backlog = with(10);
-        for (now, held) in [(119_999, 10), (120_000, 0)] {
-            backlog.run(now);
-            assert_eq!((backlog.held_for(&SLOW, &ID).count(), backlog.bytes), (held, held << 10));
-        }
-    }
-}
+mod tests;

@@ -48,7 +48,6 @@ use crate::{
     },
     config::TopicConfig,
     delivery::timers::{self, ms},
-    gossip::NeighborKind,
     store::{LogIndex, Store, Stored},
     wire::{
         TopicId,
@@ -300,19 +299,23 @@ impl Replica {
         self.index.backlog.is_fetched(self.now, &self.index.own)
     }
 
-    /// Whether payloads need not wait in their cache for this neighbor.
-    pub(crate) fn is_left_behind(&self, peer: &PeerId) -> bool {
-        self.links.get(peer).is_some_and(|link| link.kind() == NeighborKind::Leaf)
-            || self.index.backlog.is_left_behind(peer)
+    /// A peer has been sent so many bytes of a payload.
+    pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
+        self.index.backlog.note_download(self.now, peer, bytes as u64);
     }
 
-    /// Takes the messages that are retained for a neighbor out of `wanted`. Also returns the bytes of all live messages so far.
-    pub(crate) fn read_backlog(&self, peer: &PeerId, wanted: &mut BTreeMap<SessionId, Ranges>) -> (Vec<Stored>, u64) {
-        (self.index.backlog.read(peer, wanted), self.index.backlog.total)
+    /// The bytes of all live messages so far.
+    pub(crate) fn carried_bytes(&self) -> u64 {
+        self.index.backlog.total
     }
 
-    pub(crate) fn retained_payload(&self, payload: &Detached) -> Option<(PeerId, Bytes)> {
-        self.index.backlog.payload(payload)
+    /// Takes the messages that are retained for a neighbor out of `wanted`.
+    pub(crate) fn read_backlog(&self, peer: &PeerId, wanted: &mut BTreeMap<SessionId, Ranges>) -> Vec<Stored> {
+        self.index.backlog.read(peer, wanted)
+    }
+
+    pub(crate) fn retained_payload(&self, payload: &Detached) -> Option<Bytes> {
+        self.index.store.memory.payload(payload).or_else(|| self.index.backlog.payload(payload))
     }
 
     /// Whether a peer has shown, since the last call, that this node's session was used before.

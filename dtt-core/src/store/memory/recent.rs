@@ -1,11 +1,13 @@
 //! The store in memory: the last envelopes of a topic, within `delivery.log_size` and `delivery.log_age`.
+//!
+//! An envelope is dropped with its payload, so that no Have offers what cannot be sent.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use lru::LruCache;
 
-use crate::base::{ids::SessionId, ranges::Ranges, timeline::Millis};
+use crate::{base::{ids::SessionId, ranges::Ranges, timeline::Millis}, wire::v2::{Detached, Envelope}};
 
 /// What an entry costs beside its bytes.
 const OVERHEAD: usize = 128;
@@ -24,6 +26,9 @@ pub(crate) struct MemoryStore {
     tail_bytes: usize,
     bytes: usize,
     arrivals: u64,
+    /// By the ranks of their envelopes.
+    payloads: BTreeMap<u64, (SessionId, u64, Detached, Bytes)>,
+    payload_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -44,6 +49,8 @@ impl MemoryStore {
             tail_bytes: 0,
             bytes: 0,
             arrivals: 0,
+            payloads: BTreeMap::new(),
+            payload_bytes: 0,
         }
     }
 
@@ -76,6 +83,26 @@ impl MemoryStore {
             self.insert(id, number, envelope);
             self.keep_tail(id, number);
         }
+    }
+
+    /// Adds a message's content, if its envelope is here and detached. Drops the oldest such messages beyond `limit` bytes.
+    pub(crate) fn add_payload(&mut self, id: SessionId, number: u64, content: &Bytes, limit: usize) {
+        let Some((rank, envelope)) = self.sessions.get(&id).and_then(|it| it.by_number.get(&number)) else { return };
+        if !Envelope::claims_detached(envelope) || self.payloads.contains_key(rank) {
+            return;
+        }
+        let Some(payload) = Envelope::of_log(envelope).and_then(|it| Detached::from_bytes(&it.payload)) else { return };
+        self.payloads.insert(*rank, (id, number, payload, content.clone()));
+        self.payload_bytes += content.len();
+        while self.payload_bytes > limit
+            && let Some(&(id, number, ..)) = self.payloads.values().next()
+        {
+            self.remove(&id, number);
+        }
+    }
+
+    pub(crate) fn payload(&self, wanted: &Detached) -> Option<Bytes> {
+        self.payloads.values().find_map(|(_, _, payload, content)| (payload == wanted).then(|| content.clone()))
     }
 
     fn insert(&mut self, id: SessionId, number: u64, envelope: &[u8]) {
@@ -134,7 +161,10 @@ impl MemoryStore {
     fn remove(&mut self, id: &SessionId, number: u64) {
         let Some(session) = self.sessions.get_mut(id) else { return };
         session.numbers.remove(number);
-        self.bytes -= session.by_number.remove(&number).map_or(0, |(_, envelope)| envelope.len() + OVERHEAD);
+        if let Some((rank, envelope)) = session.by_number.remove(&number) {
+            self.bytes -= envelope.len() + OVERHEAD;
+            self.payload_bytes -= self.payloads.remove(&rank).map_or(0, |(.., content)| content.len());
+        }
         if session.by_number.is_empty() {
             self.sessions.remove(id);
         }

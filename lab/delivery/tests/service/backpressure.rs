@@ -65,35 +65,21 @@ fn a_publisher_waits_3_s_for_a_neighbor_that_takes_nothing() {
     });
 }
 
-/// A member keeps 16 times its `max_payload` for a neighbor that fetches from it, and waits for that neighbor for 2 s.
 #[test]
-fn pushed_payloads_wait_for_a_neighbor_that_fetches_them() {
+fn a_paused_neighbor_holds_up_no_pushed_payloads_and_gets_them_all_from_the_backlog() {
     const SIZE: usize = 30_000;
     simulate(async |mut world| {
-        for has_fetched in [false, true] {
-            let [author, slow] = world.swarm().await;
-            let relay = world.peer().await.meet_with(&author, with(DeliveryConfig::builder().max_payload(SIZE))).await;
-            let mut events = relay.topic.subscribe();
-            sleep(seconds(3.0)).await;
-            slow.set_paused(true).await;
-            sleep(seconds(1.0)).await;
-            author.publish(numbered(0..1, SIZE)).await;
-            receives(&mut events, 0..1).await;
-            if has_fetched {
-                author.peer.process.set_status(Status::Stopped);
-                slow.set_paused(false).await;
-                receives(&mut slow.topic.subscribe(), 0..1).await;
-                assert_eq!(relay.topic.stats().payloads_served, 1);
-                slow.set_paused(true).await;
-                author.peer.process.set_status(Status::Running);
-            }
-            let published = author.publish(numbered(1..41, SIZE));
-            sleep(seconds(1.5)).await;
-            let received = relay.topic.stats().received - 1;
-            // The driver takes what has arrived in one batch.
-            assert!(if has_fetched { 17..20 } else { 40..41 }.contains(&received), "{received}");
-            assert_within(millis(receives(&mut events, 1..41)).await, if has_fetched { 400..1000 } else { 0..1 });
-            published.await;
-        }
+        let [author, slow] = world.swarm().await;
+        let options = DeliveryConfig::builder().max_payload(SIZE).log_size(SIZE);
+        let relay = world.peer().await.meet_with(&author, with(options)).await;
+        sleep(seconds(3.0)).await;
+        slow.set_paused(true).await;
+        sleep(seconds(1.0)).await;
+        author.publish(numbered(0..40, SIZE)).await;
+        assert_within(millis(receives(&mut relay.topic.subscribe(), 0..40)).await, 0..500);
+        author.kill();
+        sleep(seconds(30.0)).await;
+        slow.set_paused(false).await;
+        receives(&mut slow.topic.subscribe(), 0..40).await;
     });
 }

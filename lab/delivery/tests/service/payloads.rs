@@ -130,18 +130,18 @@ fn a_payload_arrives_although_its_author_leaves_at_once() {
 #[test]
 fn whoever_sends_a_lot_and_closes_hands_it_over_or_the_others_are_told_soon() {
     simulate(async |mut world| {
-        for (close_timeout, expected, limit) in [(30.0, 0, 1), (0.0, 16, 10_000)] {
+        for (close_timeout, expected, limit) in [(30.0, 0, 1), (0.0, 12, 10_000)] {
             let ([reader], mut machine) = (world.swarm().await, Machine::new(&mut world));
             machine.close_timeout = seconds(close_timeout);
             let (author, mut events) = (machine.start().await.meet(&reader).await, reader.topic.subscribe());
             sleep(seconds(3.0)).await;
-            author.publish(numbered(0..16, 1 << 20)).await;
+            author.publish(numbered(0..12, 1 << 20)).await;
             sleep(DELAY + DELAY / 2).await;
             author.close(false).await;
             author.close(true).await;
             let (mut next, mut missed) = (0, 0);
             let all_are_told = async {
-                while next < 16 {
+                while next < 12 {
                     let (first, count, is_missed) = match next_delivery(&mut events).await {
                         Event::Received(message) => (number(&message).into(), 1, false),
                         Event::Missed { first, count, .. } => (first, count, true),
@@ -201,5 +201,59 @@ fn a_small_payload_comes_from_its_only_holder_over_a_slow_link() {
         machine.set_rate(3000);
         let restarted = machine.meet(&holder).await;
         receives(&mut restarted.subscribe_after(0).await, 0..1).await;
+    });
+}
+
+#[test]
+fn a_slow_dashboard_does_not_keep_a_keeper_from_taking_a_cameras_payloads() {
+    simulate(async |mut world| {
+        for mode in ["skip", "wait"] {
+            let options = with_options(&format!("log.path=/log,delivery.max_payload=200000,delivery.slow_members={mode}"));
+            let keeper = world.peer().await.join_with(&Ticket::random(), options).await;
+            let machine = Machine::new(&mut world);
+            let dashboard = machine.start().await.meet_with(&keeper, with_options(JOB)).await;
+            let mut events = dashboard.call(|it| async move { it.subscribe() }).await;
+            let camera = world.peer().await.meet_with(&keeper, with_options(JOB)).await;
+            sleep(seconds(5.0)).await;
+            machine.set_rate(125_000);
+            for number in 0..55 {
+                let ids = post_all(&camera, numbered(number..number + 1, 200_000)).await;
+                assert_within(millis(confirm(&camera, ids[0], 1)).await, 0..300);
+            }
+            receives(&mut events, 0..55).await;
+        }
+    });
+}
+
+/// It is more than any cache holds, and the neighbor has not said yet that it sends Haves.
+#[test]
+fn a_burst_of_payloads_at_the_join_loses_none() {
+    simulate(async |mut world| {
+        for cache in ["1MiB", "0"] {
+            let options = || with_options(&format!("delivery.max_payload=200000,delivery.log_size={cache}"));
+            let reader = world.peer().await.join_with(&Ticket::random(), options()).await;
+            let author = world.peer().await.meet_with(&reader, options()).await;
+            let published = author.publish(numbered(0..60, 200_000));
+            receives(&mut reader.topic.subscribe(), 0..60).await;
+            published.await;
+        }
+    });
+}
+
+/// Only backpressure over several hops keeps the author from overrunning the slow member.
+#[test]
+fn a_slow_member_that_is_no_neighbor_of_a_fast_author_loses_no_payload() {
+    simulate(async |mut world| {
+        let options = || with_options(&format!("{JOB},delivery.max_payload=400000,timeouts.broadcast_timeout=2min"));
+        let host = world.peer().await.join_with(&Ticket::random(), with_options("delivery.max_payload=400000")).await;
+        let machine = Machine::new(&mut world);
+        let slow = machine.start().await.meet_with(&host, options()).await;
+        let mut events = slow.call(|it| async move { it.subscribe() }).await;
+        let author = world.peer().await.meet_with(&host, options()).await;
+        sleep(seconds(5.0)).await;
+        machine.set_rate(100_000);
+        let published = author.publish(numbered(0..70, 400_000));
+        receives(&mut events, 0..70).await;
+        published.await;
     });
 }

@@ -96,7 +96,7 @@ impl Member {
         for (id, numbers) in &mut wanted {
             *numbers = numbers.without(&self.replica.store().durable(id));
         }
-        let (retained, _) = self.replica.read_backlog(&peer, &mut wanted);
+        let retained = self.replica.read_backlog(&peer, &mut wanted);
         self.replica.correct_offers(&peer, &wanted);
         frames.extend(retained.into_iter().map(|message| message.envelope));
         frames.push(Bytes::new());

@@ -3,7 +3,7 @@ mod network;
 use std::time::Duration;
 
 use self::network::Network;
-use super::*;
+use super::{cache::CACHE_FACTOR, *};
 use crate::{
     base::time::{sleep, sleep_until},
     peers::FollowUp,
@@ -63,7 +63,7 @@ async fn liars_are_found_out_and_hold_nobody_up() {
     for length in [30 * Detached::PIECE + 7, 5_000] {
         let content = payload(length);
         let (wanted, hashes) = Detached::of(&content);
-        author.offer(content.clone(), Vec::new).await;
+        author.load(&content);
         let (member, start) = (Payloads::new(MIB), Instant::now());
         let fetched = member.fetch(
             AUTHOR,
@@ -117,7 +117,7 @@ async fn requests_for_a_late_piece_back_off_and_go_only_to_members_that_offer_it
 async fn two_members_that_wait_for_each_other_get_the_rest_from_a_third() {
     let content = payload(20 * Detached::PIECE);
     let [author, one, two] = [(); 3].map(|()| Arc::new(Payloads::new(MIB)));
-    let wanted = author.offer(content.clone(), Vec::new).await;
+    let wanted = author.load(&content);
     let start = Instant::now();
     let fetch = async |me: Arc<Payloads>, other: Arc<Payloads>| {
         let request = |peer: PeerId, wants| {
@@ -157,7 +157,7 @@ async fn what_nobody_has_is_given_up() {
 #[tokio::test(start_paused = true)]
 async fn whoever_wants_what_does_not_exist_or_the_same_again_gets_no_more() {
     let author = Payloads::new(MIB);
-    let wanted = author.offer(payload(3 * Detached::PIECE), Vec::new).await;
+    let wanted = author.load(&payload(3 * Detached::PIECE));
     for (numbers, pieces) in [([0u32, 1], 2), ([0, 3], 0), ([2, 2], 0)] {
         let numbers: Vec<u8> = numbers.into_iter().flat_map(u32::to_le_bytes).collect();
         let more = stream::iter([Some(Bytes::from(numbers))]).chain(stream::pending()).boxed();
@@ -169,7 +169,7 @@ async fn whoever_wants_what_does_not_exist_or_the_same_again_gets_no_more() {
 #[tokio::test(start_paused = true)]
 async fn a_member_gets_what_was_announced_to_it_and_the_same_again_only_within_its_budget() {
     let author = Payloads::new(MIB);
-    let wanted = author.offer(payload(MIB), Vec::new).await;
+    let wanted = author.load(&payload(MIB));
     let pieces = async |peer: u8, wants: usize| {
         let numbers: Vec<u8> = (0..wants as u32).flat_map(u32::to_le_bytes).collect();
         let more = stream::iter([Some(Bytes::from(numbers))]).chain(stream::pending()).boxed();
@@ -212,7 +212,7 @@ async fn small_payloads_fill_a_long_path_and_do_not_overrun_a_slow_one() {
 #[tokio::test(start_paused = true)]
 async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_request() {
     let (author, content) = (&Payloads::new(MIB), payload(20 * Detached::PIECE));
-    let wanted = author.offer(content.clone(), Vec::new).await;
+    let wanted = author.load(&content);
     let with = |neighbors: &[u8]| Providers {
         author: Some(AUTHOR),
         author_is_responsive: true,
@@ -230,32 +230,6 @@ async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_reques
         };
         assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await.as_ref(), Some(&content));
         assert_eq!(early.get(), first_wants, "{providers:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_slow_neighbor_that_takes_one_payload_after_the_other_loses_none() {
-    // Each payload takes 8 s, and 16 of them longer than a payload is offered to those that take nothing.
-    let network = Network::new(2, 1, |_| 128_000.0);
-    let took = network.stream(24, MIB).await;
-    assert!((180..260).contains(&took.as_secs()), "{took:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn members_far_from_the_author_lose_nothing_of_a_long_stream() {
-    for (members, degree, length, count) in [(8, 2, 200_000, 50), (12, 3, 200_000, 50), (12, 4, 60_000, 50)] {
-        let network = Network::limited(length, members, degree, |_| 2_500_000.0);
-        let took = network.stream(count, length).await;
-        println!("{members} members, {degree} neighbors: {count} payloads of {length} bytes in {took:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_fast_author_waits_for_those_who_get_its_payloads_from_slow_members() {
-    for (members, degree, length) in [(6, 2, 400_000), (12, 3, 400_000), (12, 4, 60_000)] {
-        let network = Network::limited(length, members, degree, |at| if at == 0 { 100e6 } else { 2.5e6 });
-        let took = network.stream(60, length).await;
-        println!("a fast author, {members} members, {degree} neighbors: 60 payloads of {length} bytes in {took:?}");
     }
 }
 
@@ -313,83 +287,17 @@ async fn what_only_a_killed_author_had_is_given_up_when_others_would_have_been_f
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_waits_for_those_who_take_something() {
-    let network = Network::new(2, 1, |_| 1_000_000.0);
-    let neighbors = || vec![[1; 32]];
-    let start = Instant::now();
-    network.members[0].settled(neighbors).await;
-    assert_eq!(start.elapsed(), Duration::ZERO, "there is nothing to hand over");
-    let fetches = async {
-        let mut wanted = Vec::new();
-        for n in 0..5 {
-            wanted.push(network.offer(payload(MIB - n)).await);
-        }
-        futures_util::future::join_all(wanted.into_iter().map(|wanted| network.fetch(wanted, 1, 0, 1))).await;
-        start.elapsed()
-    };
-    let closes = async {
-        sleep(DELAY).await;
-        network.members[0].settled(neighbors).await;
-        start.elapsed()
-    };
-    let (fetched, closed) = tokio::join!(fetches, closes);
-    assert!(closed >= fetched - DELAY && closed < fetched + Duration::from_millis(300), "{fetched:?} {closed:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn closing_waits_for_a_slow_neighbor_and_hardly_for_one_that_wants_nothing() {
-    const PAUSE: Duration = Duration::from_secs(5);
-    let network = Network::new(2, 1, |_| 1_000_000.0);
-    let neighbors = || vec![[1; 32]];
-    let first = network.offer(payload(MIB)).await;
-    let start = Instant::now();
-    network.members[0].settled(neighbors).await;
-    assert!((900..1500).contains(&start.elapsed().as_millis()), "it took nothing: {:?}", start.elapsed());
-    network.fetch(first, 1, 0, 1).await;
-    let last = network.offer(payload(MIB - 1)).await;
-    let fetches = async {
-        sleep(PAUSE).await;
-        network.fetch(last, 1, 0, 1).await;
-        Instant::now()
-    };
-    let closes = async {
-        network.members[0].settled(neighbors).await;
-        Instant::now()
-    };
-    let (fetched, closed) = tokio::join!(fetches, closes);
-    assert!(closed >= fetched - DELAY && closed < fetched + Duration::from_millis(300), "{:?}", fetched - closed);
-}
-
-#[tokio::test(start_paused = true)]
-async fn what_is_kept_has_a_bound_and_whoever_offers_more_waits() {
-    let (payloads, start) = (Payloads::new(MIB), Instant::now());
-    let mut offered = Vec::new();
-    for n in 0..CACHE_FACTOR {
-        offered.push(payloads.offer(payload(MIB - n), Vec::new).await);
-    }
-    assert_eq!(start.elapsed(), Duration::ZERO);
-    let last = payloads.offer(payload(1000), Vec::new).await;
-    assert!(start.elapsed() >= timers::OFFER_PERIOD, "others had time to ask for the first ones");
-    let is_kept = |payload: &Detached| payloads.get(payload).is_some();
-    assert!(!is_kept(&offered[0]) && is_kept(&offered[1]) && is_kept(&last), "the oldest one went");
-}
-
-#[tokio::test(start_paused = true)]
-async fn what_a_member_has_makes_room_soon() {
-    let network = Network::new(2, 1, |_| 1e9);
-    let start = Instant::now();
-    for n in 0..3 * CACHE_FACTOR {
-        let wanted = network.offer(payload(MIB - n)).await;
-        network.fetch(wanted, 1, 0, 1).await;
-    }
-    assert!(start.elapsed() < timers::OFFER_PERIOD, "{:?}", start.elapsed());
+async fn what_is_kept_has_a_bound() {
+    let payloads = Payloads::new(MIB);
+    let loaded: Vec<_> = (0..=CACHE_FACTOR).map(|n| payloads.load(&payload(MIB - n))).collect();
+    assert!(!payloads.has(&loaded[0]) && loaded[1..].iter().all(|payload| payloads.has(payload)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_payload_that_is_announced_again_is_in_memory_once() {
     let payloads = Payloads::new(MIB);
     let content = payload(MIB);
-    let wanted = payloads.offer(content.clone(), Vec::new).await;
+    let wanted = payloads.load(&content);
     let again = payloads.fetch(AUTHOR, wanted, || providers([]), |_, _| async { None }).await.unwrap();
     assert_eq!(again.as_ptr(), content.as_ptr());
 }
@@ -399,7 +307,7 @@ async fn a_payload_that_is_announced_again_is_in_memory_once() {
 async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
     for (neighbor, stall, is_responsive) in [(0, 25, true), (1, 25, true), (0, 25, false), (0, 1000, true)] {
         let (author, member, begin) = (Arc::new(Payloads::new(MIB)), Payloads::new(MIB), Instant::now());
-        let wanted = author.offer(payload(4000), Vec::new).await;
+        let wanted = author.load(&payload(4000));
         let providers =
             || Providers { author: Some(AUTHOR), author_is_responsive: is_responsive, ..providers([neighbor]) };
         let request = |peer: PeerId, wants| {
@@ -417,18 +325,11 @@ async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pushed_payload_is_verified_and_makes_room_at_its_author() {
-    let (author, member, neighbors) = (Payloads::new(5000), Payloads::new(5000), || vec![[1; 32]]);
-    let begin = Instant::now();
-    for length in 5000 - 3 * CACHE_FACTOR..=5000 {
-        let wanted = author.offer(payload(length), neighbors).await;
-        author.pushed(&wanted, [1; 32]);
-        assert!(!member.take_pushed(AUTHOR, wanted, &vec![0; length].into(), &[]) && !member.has(&wanted));
-        assert!(member.take_pushed(AUTHOR, wanted, &payload(length), &[]) && member.has(&wanted));
-    }
-    author.settled(neighbors).await;
-    assert_eq!(begin.elapsed(), Duration::ZERO);
-    assert!(!member.take_pushed(AUTHOR, Detached::of(&payload(5001)).0, &payload(5001), &[]));
+async fn a_pushed_payload_is_verified() {
+    let (member, (wanted, _)) = (Payloads::new(5000), Detached::of(&payload(5000)));
+    assert!(!member.take_pushed(wanted, &vec![0; 5000].into()) && !member.has(&wanted));
+    assert!(member.take_pushed(wanted, &payload(5000)) && member.has(&wanted));
+    assert!(!member.take_pushed(Detached::of(&payload(5001)).0, &payload(5001)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -442,7 +343,7 @@ async fn a_payload_from_a_log_completes_its_fetch_and_those_that_wait_for_it() {
         second.fetch(AUTHOR, wanted, || providers([1]), ask_first),
         async {
             sleep(DELAY).await;
-            first.load(AUTHOR, &content);
+            first.load(&content);
         }
     );
     assert!(fetched == (Some(content.clone()), Some(content), ()));
@@ -454,7 +355,7 @@ async fn concurrent_fetches_of_a_payload_share_one_download() {
     // The first fetch runs to its end, or is dropped while the others wait for it.
     for limit in [DELAY * 100, DELAY / 2] {
         let (author, member, content) = (&Payloads::new(MIB), Payloads::new(MIB), payload(MIB));
-        let wanted = author.offer(content.clone(), Vec::new).await;
+        let wanted = author.load(&content);
         let request = |_, wants| async move {
             sleep(DELAY).await;
             Some(author.serve(wanted, [2; 32], more(wants), |_| true).await)

@@ -130,12 +130,6 @@ impl Network {
         start.elapsed()
     }
 
-    /// The first member offers a payload.
-    pub(super) async fn offer(&self, content: Bytes) -> Detached {
-        let neighbors = || self.neighbors[0].iter().map(|at| [*at as u8; 32]).collect();
-        self.members[0].offer(content, neighbors).await
-    }
-
     /// The first member sends many payloads to all others, as fast as it may. Returns how long that takes.
     pub(super) async fn stream(&self, count: usize, length: usize) -> Duration {
         static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -143,13 +137,11 @@ impl Network {
         for _ in 0..count {
             let mut content = vec![7; length];
             content[..8].copy_from_slice(&NEXT.fetch_add(1, Ordering::Relaxed).to_le_bytes());
-            let mut offer = pin!(self.offer(content.into()));
-            let wanted = loop {
-                tokio::select! {
-                    wanted = &mut offer => break wanted,
-                    Some(_) = fetches.next() => {}
-                }
-            };
+            // This stands for the backlog.
+            while (fetches.len() + 4) * length >= CACHE_FACTOR * self.members[0].max() {
+                fetches.next().await;
+            }
+            let wanted = self.members[0].load(&content.into());
             fetches.extend(broadcast_tree.iter().skip(1).map(|(me, from, hops)| self.fetch(wanted, *me, *from, *hops)));
         }
         while fetches.next().await.is_some() {}
@@ -158,7 +150,7 @@ impl Network {
 
     /// The first member sends a payload to all others. Returns how long each of them waits for it.
     pub(super) async fn spread(&self, length: usize) -> Vec<Duration> {
-        let wanted = self.offer(payload(length)).await;
+        let wanted = self.members[0].load(&payload(length));
         let broadcast_tree = self.broadcast_tree().into_iter().skip(1);
         let fetches = broadcast_tree.map(|(me, from, hops)| self.fetch(wanted, me, from, hops));
         let mut times = futures_util::future::join_all(fetches).await;

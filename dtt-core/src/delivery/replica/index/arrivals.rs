@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{Index, MAX_SESSIONS, Phase};
 use crate::{
     base::{ids::SessionId, probe, timeline::Millis},
+    config::DeliveryConfig,
     delivery::{
         replica::{
             io::{Output, Urgency},
@@ -16,6 +17,13 @@ use crate::{
     store::Stored,
     wire::v2::replication::{Have, hash64},
 };
+
+/// The retransmission cache holds so many of the largest payloads, unless `delivery.log_size` is more.
+const RECENT_PAYLOADS: usize = 16;
+
+fn payload_limit(config: &DeliveryConfig) -> usize {
+    config.log_size().max(RECENT_PAYLOADS * config.max_payload())
+}
 
 impl Index {
     /// This node has published a message.
@@ -34,6 +42,9 @@ impl Index {
             self.urgency = Urgency::Immediate;
         }
         self.store.memory.add(now, id, number, &message.envelope);
+        if let Some(content) = &message.payload {
+            self.store.memory.add_payload(id, number, content, payload_limit(&self.config));
+        }
         self.changed.insert(id);
         self.backlog.push(now, id, number, message);
         self.own = id;
@@ -130,7 +141,7 @@ impl Index {
         if !session.is_forked {
             session.last = session.last.max(Some((number, hash64(envelope))));
         }
-        if matches!(slot, Slot::Ready(_)) {
+        if let Slot::Ready(message) = &slot {
             session.active_at = now;
             // Old messages would push newer ones out of memory.
             if published.is_some_and(|at| now - at < ms(self.config.log_age())) {
@@ -138,6 +149,7 @@ impl Index {
             } else if self.store.log.is_none() && number + 1 == session.end() {
                 self.store.memory.add_old_tail(id, number, envelope);
             }
+            self.store.memory.add_payload(id, number, &message.content, payload_limit(&self.config));
         }
         self.waiting_bytes += slot.size();
         session.waiting.insert(number, (now, slot));

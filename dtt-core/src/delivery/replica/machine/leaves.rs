@@ -4,6 +4,7 @@ use super::Replica;
 use crate::{
     base::ids::PeerId,
     delivery::replica::{
+        backlog::Retained,
         catch_up::{CatchUp, Scope},
         index::Interest,
     },
@@ -71,13 +72,13 @@ impl Replica {
         }
     }
 
-    /// Keeps a backlog for a peer that is a neighbor, takes messages and acknowledges them.
+    /// Keeps a backlog for a peer that is a neighbor and takes messages.
     pub(super) fn retain_messages_for(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor() && link.is_connected()) else { return };
+        let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor()) else { return };
         if link.kind() == NeighborKind::Leaf {
-            self.index.backlog.remove_neighbor(&peer);
-        } else if !link.is_legacy() && self.index.config.log_size() > 0 {
-            self.index.backlog.add_neighbor(peer);
+            return self.index.backlog.remove_neighbor(&peer);
         }
+        let can_fetch = link.is_connected() && !link.is_legacy() && self.index.config.log_size() > 0;
+        self.index.backlog.add_neighbor(peer, if can_fetch { Retained::All } else { Retained::Payloads });
     }
 }

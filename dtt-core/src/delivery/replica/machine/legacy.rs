@@ -17,6 +17,7 @@ use crate::{
         replica::{index::age, io::TaskId, ledger, links::Link},
         timers::ms,
     },
+    wire::v2::Detached,
 };
 
 /// Messages of one `sync` that a peer is asked about in one round.
@@ -71,6 +72,14 @@ impl Replica {
     /// Whether a watch has not been replaced.
     pub(crate) fn is_watching(&self, task: TaskId) -> bool {
         self.links.get(&task.peer).is_some_and(|link| link.watch_number() == Some(task.number))
+    }
+
+    /// Takes the end of a payload's transfer in place of the Have that would settle its message.
+    pub(crate) fn payload_taken(&mut self, peer: &PeerId, payload: &Detached) {
+        let sends_haves = self.links.get(peer).is_some_and(|link| link.is_connected() && !link.is_legacy());
+        if !sends_haves && let Some((id, settled)) = self.index.backlog.after_payload(peer, payload) {
+            self.index.backlog.acknowledge(self.now, peer, id, settled);
+        }
     }
 
     /// A peer has said that it has one message.

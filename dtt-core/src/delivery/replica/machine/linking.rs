@@ -31,6 +31,7 @@ impl Replica {
         }
         let stamp = self.links.tick();
         self.links.open(peer).become_neighbor(stamp);
+        self.retain_messages_for(peer);
         self.directory.note_neighbor(&peer);
         self.may_refute = true;
         // Neighbors that joined meanwhile know nothing of the start of a long absence.

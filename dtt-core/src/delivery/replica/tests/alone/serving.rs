@@ -264,21 +264,21 @@ fn an_author_retains_its_messages_for_a_neighbor_until_the_neighbor_has_settled_
     let total = (small.size() + large.size() + 256) as u64;
     node.meet(2, PLAIN);
     for (number, message) in (0..).zip([small, large]) {
-        assert!(node.replica.may_publish() && !node.replica.is_fetched());
+        assert!(node.replica.may_publish() && node.replica.is_fetched() == (number > 0));
         node.input(|replica| replica.publish(id, number, message));
     }
-    assert!(!node.replica.may_publish() && node.replica.is_fetched() && !node.replica.is_left_behind(&peer(1)));
-    assert_eq!(node.replica.retained_payload(&detached), Some((peer(0), zeros(9))));
+    assert!(!node.replica.may_publish() && node.replica.is_fetched());
+    assert_eq!(node.replica.retained_payload(&detached), Some(zeros(9)));
     for (name, held) in [(1, span(0, 2)), (9, span(0, 1))] {
         let (task, ..) = node.serve(name, &watch());
         assert_eq!(node.haves(task)[0].held, held);
     }
     node.have(2, ack(id, 2));
-    assert!(node.replica.may_publish() && node.replica.is_left_behind(&peer(1)));
-    let (messages, bytes) = node.replica.read_backlog(&peer(1), &mut BTreeMap::from([(id, span(0, 9))]));
-    assert_eq!((messages.len(), bytes), (2, total));
+    assert!(node.replica.may_publish());
+    let messages = node.replica.read_backlog(&peer(1), &mut BTreeMap::from([(id, span(0, 9))]));
+    assert_eq!((messages.len(), node.replica.carried_bytes()), (2, total));
     node.set_neighbor(1, false);
-    assert_eq!(node.replica.retained_payload(&detached), None);
+    assert_eq!(node.replica.read_backlog(&peer(1), &mut BTreeMap::from([(id, span(0, 9))])), []);
 }
 
 #[test]
