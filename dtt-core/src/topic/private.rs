@@ -70,7 +70,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         delivery.replica().defer_reading();
     }
     let presence = Arc::new(Presence::new(topic, key.clone(), delivery.replica().own().session));
-    let values = Values::new(delivery.clone(), key.clone(), config);
+    let values = Values::new(delivery.clone(), key.clone(), has_lasting_key, config);
     let requests = Arc::new(RequestServer::new(publisher.max_size(), windows));
 
     let mut handlers = Handlers::default();

@@ -48,6 +48,7 @@ pub(crate) struct Values {
     pub(super) closed: CancellationToken,
     pub(super) delivery: Arc<Delivery>,
     key: SigningKey,
+    has_lasting_key: bool,
     /// The role while the log works.
     pub(super) role: Role,
     /// Whether a catch-up of the whole table has ended in this run.
@@ -62,7 +63,12 @@ struct State {
 }
 
 impl Values {
-    pub(crate) fn new(delivery: Arc<Delivery>, key: SigningKey, config: &TopicConfig) -> Arc<Self> {
+    pub(crate) fn new(
+        delivery: Arc<Delivery>,
+        key: SigningKey,
+        has_lasting_key: bool,
+        config: &TopicConfig,
+    ) -> Arc<Self> {
         let is_leaf = config.delivery().publish_only();
         // The options have been validated.
         let filters: Vec<Filter> = config.values().keys().iter().flat_map(|text| Filter::parse(text)).collect();
@@ -84,6 +90,7 @@ impl Values {
             closed: CancellationToken::new(),
             delivery,
             key,
+            has_lasting_key,
             role,
             has_caught_up: false.into(),
         };
@@ -106,7 +113,7 @@ impl Values {
                     (Effect::Notify(change), _) if !machine.shows(&change.record) => {}
                     (Effect::Notify(change), _) => readers.extend(watches.publish(&change)),
                     (Effect::Report(report), _) => self.report(report),
-                    (Effect::Put(row), Some(log)) => log.values().put(row),
+                    (Effect::Put(row), Some(log)) => log.values().put(self.mark_own_key(machine, row)),
                     (Effect::Remove(key), Some(log)) => log.values().remove(key),
                     (Effect::Put(_) | Effect::Remove(_), None) => {}
                 }
@@ -121,6 +128,20 @@ impl Values {
             self.changed.notify_waiters();
         }
         result
+    }
+
+    /// After a restart, a leaf knows its own keys by their rows' author or state. So one that another member has overwritten stays
+    /// unconfirmed in the log.
+    fn mark_own_key(&self, machine: &Machine, mut row: ValueRow) -> ValueRow {
+        let is_overwritten = machine.is_own_key(&row.record.key_hash()) && !self.is_author(&row.record);
+        if is_overwritten && self.has_lasting_key && row.state == RowState::Settled {
+            row.state = RowState::Unconfirmed;
+        }
+        row
+    }
+
+    fn is_author(&self, record: &Record) -> bool {
+        record.author() == *self.key.verifying_key().as_bytes()
     }
 
     /// Notified of the changes that may concern a link or a feed. So a write does not wake the tasks of all leaves.
@@ -156,7 +177,7 @@ impl Values {
             machine.set_role(if log.is_failing() { Role::Passive } else { self.role });
             let rows = log.values().take_loaded();
             if !rows.is_empty() {
-                for row in rows.iter().filter(|row| row.record.author() == *self.key.verifying_key().as_bytes()) {
+                for row in rows.iter().filter(|row| self.is_author(&row.record)) {
                     machine.note_own_key(row.record.key_hash());
                 }
                 machine.load(rows);

@@ -271,6 +271,10 @@ impl Machine {
         }
     }
 
+    pub(crate) fn is_own_key(&self, key: &KeyHash) -> bool {
+        self.own_keys.contains(key)
+    }
+
     pub(crate) fn has_written(&self) -> bool {
         !self.own_keys.is_empty() || !self.receipts.is_empty()
     }

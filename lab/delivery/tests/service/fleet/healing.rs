@@ -40,9 +40,11 @@ fn devices_that_meet_each_other_first_go_on_dialing_their_keeper() {
 #[test]
 fn a_keeper_that_restarts_is_found_by_members_that_have_other_neighbors() {
     simulate(async |mut world| {
-        for (options, of_neighbor) in
-            [("log.path=/log", JOB), ("log.path=/log", "log.path=/log"), ("delivery.publish_only=false", "delivery.publish_only=false")]
-        {
+        for (options, of_neighbor) in [
+            ("log.path=/log", JOB),
+            ("log.path=/log", "log.path=/log"),
+            ("delivery.publish_only=false", "delivery.publish_only=false"),
+        ] {
             let (machine, mut first) = found_without_dht(&mut world).await;
             let second = world.peer().await.meet_with(&first, with_options(options)).await;
             let _neighbor = world.peer().await.meet_with(&second, with_options(of_neighbor)).await;

@@ -89,6 +89,26 @@ fn a_leaf_with_filters_follows_them_and_its_own_keys_across_an_outage() {
 }
 
 #[test]
+fn a_key_that_another_member_has_overwritten_stays_a_leafs_own_across_restarts() {
+    simulate(async |mut world| {
+        let (_, keeper) = found_without_dht(&mut world).await;
+        let machine = Machine::new(&mut world);
+        for content in ["1", "2", "3"] {
+            let options = with_options(&format!("{JOB},log.path=/log,log.outbox=true,values.keys=other"));
+            let leaf = machine.start().await.meet_with(&keeper, options).await;
+            if content == "1" {
+                set(&leaf, "door", "0").await;
+            }
+            assert!(sync(&leaf).await);
+            set(&keeper, "door", content).await;
+            sleep(seconds(1.0)).await;
+            assert_eq!(get(&leaf, "door").as_deref(), Some(content));
+            leaf.exit().await;
+        }
+    });
+}
+
+#[test]
 fn a_filtered_table_is_no_evidence_of_having_caught_up() {
     simulate(async |mut world| {
         let (machine, keeper) = found_without_dht(&mut world).await;
