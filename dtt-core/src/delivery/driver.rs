@@ -22,7 +22,7 @@ use tracing::Instrument;
 
 use super::{
     client::{Client, Fetched},
-    replica::{Action, Arrival, CallId, Departure, Output, Replica, SearchEvent, TaskId, Verified},
+    replica::{Action, Arrival, CallId, Departure, Output, Replica, SearchEvent, Stop, TaskId, Verified},
     service::Delivery,
     timers,
 };
@@ -66,7 +66,7 @@ pub(crate) struct DeliveryDriver {
     search_events: Vec<SearchEvent>,
     known_keepers: Vec<KnownKeeper>,
     fetched: (mpsc::Sender<Fetched>, mpsc::Receiver<Fetched>),
-    payloads: FuturesUnordered<BoxFuture<'static, (u64, Option<Bytes>)>>,
+    payloads: FuturesUnordered<BoxFuture<'static, (u64, Result<Bytes, Stop>)>>,
     /// The messages whose payloads are being fetched, by number.
     incomplete: BTreeMap<u64, (Verified, DropGuard)>,
     incomplete_of: HashMap<PeerId, usize>,
@@ -174,6 +174,16 @@ impl DeliveryDriver {
         });
     }
 
+    fn run(&self) {
+        let arriving: Vec<_> = self.neighborhood.borrow().arriving.values().copied().collect();
+        self.apply(|replica| {
+            for (id, at) in arriving {
+                replica.note_arriving(&id, at.elapsed());
+            }
+            replica.run();
+        });
+    }
+
     fn forward_if_needed(&self) {
         let must_forward = self.neighborhood.borrow().must_forward;
         self.delivery.change_interest(&self.sender, |replica| replica.set_forwarding(must_forward));
@@ -230,7 +240,7 @@ impl DeliveryDriver {
             Ok(()) = self.neighborhood.changed() => self.follow_neighborhood(),
             () = delivery.changed.notified() => {}
             _ = timer, if !is_asleep => {
-                self.apply(Replica::run);
+                self.run();
                 delivery.publish_links();
             }
         }
@@ -335,7 +345,7 @@ impl DeliveryDriver {
         let is_new = self.apply(|replica| replica.receive(&message, arrival));
         if let Some(payload) = message.payload.filter(|it| is_new && it.length <= self.delivery.payloads.max() as u64) {
             if self.delivery.payloads.take_pushed(payload, &pushed) {
-                self.fetched(message, Some(pushed));
+                self.fetched(message, Ok(pushed));
             } else {
                 self.fetch(message);
             }

@@ -10,7 +10,15 @@ use ed25519_dalek::SigningKey;
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 
-use super::{batching::Batcher, client::{Client, Fallback}, gate::Gate, replica::Replica, service::Delivery, session::least_session, timers};
+use super::{
+    batching::Batcher,
+    client::{Client, Fallback},
+    gate::Gate,
+    replica::Replica,
+    service::Delivery,
+    session::least_session,
+    timers,
+};
 use crate::{
     base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned, time::timeout},
     config::TopicConfig,

@@ -81,10 +81,6 @@ pub(crate) const BACKLOG_TIMEOUT: Duration = Duration::from_secs(120);
 
 // Fetching payloads
 
-/// How often payloads that wait look for late pieces, and for capacity.
-pub(crate) const PAYLOAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// If the next look comes this much later, the process has stood still.
-pub(crate) const MAX_PAYLOAD_POLL_DELAY: Duration = Duration::from_secs(1);
 /// A piece is late if it takes so much longer than twice the time of the last one.
 pub(crate) const PIECE_GRACE: Duration = Duration::from_millis(500);
 /// Each further request for a late piece may take so many times as long as the one before it.
@@ -95,24 +91,10 @@ pub(crate) const MAX_PIECE_TIME: Duration = Duration::from_secs(4);
 pub(crate) const FETCH_BACKOFF: Duration = Duration::from_millis(500);
 /// The same after it has sent something wrong.
 pub(crate) const BAD_PIECE_BACKOFF: Duration = Duration::from_secs(600);
-/// A payload that takes longer is asked of the keepers, too.
-pub(crate) const PAYLOAD_FAR_WAIT: Duration = Duration::from_secs(1);
-/// A payload is given up if nobody sends its hashes within this time.
-pub(crate) const HASHES_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time that is added for each hash, for a slow uplink.
-pub(crate) const HASH_TIME: Duration = Duration::from_millis(8);
-/// A member that keeps an answer open for so long without a word seems to be fetching the payload itself.
-pub(crate) const PEER_FETCHING_AFTER: Duration = Duration::from_secs(2);
-/// An author's payloads are scarce if no piece has come for so long and no neighbor seems to have one.
-pub(crate) const SCARCE_AFTER: Duration = Duration::from_secs(4);
-/// They are scarce in any case, and a payload is given up, if no piece has come for so long.
+/// A download ends if no piece has come for so long, and the backlog then stops waiting for the neighbor that was downloading.
 pub(crate) const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a scarce payload is asked for. A member that does not know it says so after [`ANNOUNCEMENT_WAIT`].
-pub(crate) const SCARCE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long payloads wait without any neighbor while the DHT answers. Remaining members are found by then.
-pub(crate) const ISOLATED_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long they wait while it does not.
-pub(crate) const OFFLINE_TIMEOUT: Duration = Duration::from_secs(300);
+/// That time begins so much later for a node that has no neighbor, and no answer from the DHT.
+pub(crate) const OFFLINE_TIMEOUT: Duration = Duration::from_secs(270);
 
 // Serving payloads
 

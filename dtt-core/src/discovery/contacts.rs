@@ -147,7 +147,8 @@ impl Contacts {
         let mut wanted = BTreeMap::new();
         for member in self.discovery.ticket_members() {
             // The devices that start later go to that keeper, and would form a second swarm around it.
-            let is_lost_keeper = self.keepers.iter().any(|keeper| keeper.address.id == member.id && !keeper.is_reachable);
+            let is_lost_keeper =
+                self.keepers.iter().any(|keeper| keeper.address.id == member.id && !keeper.is_reachable);
             if is_cut_off || !self.has_ticket_answered || is_lost_keeper && !is_leaf {
                 wanted.insert(member.id, (member.clone(), FoundBy::Given));
             }

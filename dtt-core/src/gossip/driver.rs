@@ -319,6 +319,7 @@ impl GossipDriver {
                 let polled = self.links.get_mut(&peer).map(|link| link.poll_message(peers, *max_message_size));
                 let Some(Poll::Ready(message)) = polled else {
                     self.readable.remove(&peer);
+                    self.note_arriving(peer);
                     break;
                 };
                 (progressed, self.last) = (true, Some(peer));
@@ -557,7 +558,10 @@ impl GossipDriver {
             }
             Event::NeighborDown(peer) if self.neighbors.remove(peer) => {
                 self.common.usage.remove(peer);
-                self.inbox.neighborhood.send_if_modified(|it| it.kinds.remove(peer).is_some());
+                self.inbox.neighborhood.send_if_modified(|it| {
+                    it.arriving.remove(peer);
+                    it.kinds.remove(peer).is_some()
+                });
                 self.tree.neighbor_down(*peer);
                 self.plan_epoch(peer);
                 if let Some(link) = self.links.get_mut(peer) {

@@ -10,8 +10,9 @@ use iroh_gossip::proto::{DeliveryScope, TopicId, topic};
 
 use super::{hyparview::Role, plumtree};
 use crate::{
+    base::ids::SessionId,
     peers::{Frames, Header, Proofs},
-    wire::v2::{Epoch, Period},
+    wire::v2::{Envelope, Epoch, Period},
 };
 
 /// The first byte of PlumTree's messages.
@@ -103,6 +104,11 @@ pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
 /// Whether a message has a pushed payload. Only such a one may be longer than `max_message_size`.
 pub(super) fn is_push(message: &Message) -> bool {
     matches!(message, Message::Tree(plumtree::Message::Push(_)))
+}
+
+/// The session that the beginning of a frame names, if that frame has a pushed payload.
+pub(crate) fn pushed_session(beginning: &[u8]) -> Option<SessionId> {
+    Envelope::claimed_session(plumtree::Message::pushed_content(beginning.strip_prefix(&[PLUMTREE_TAG])?)?)
 }
 
 /// Whether a member says that it leaves the swarm.

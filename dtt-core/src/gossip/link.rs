@@ -89,6 +89,8 @@ pub(super) struct Link {
     taken: usize,
     refusals: u32,
     incoming: Vec<Incoming>,
+    /// The size of the last result of [`Link::take_partial_frame`].
+    partial_bytes: usize,
     read_permit: Option<StreamPermit>,
     write_permit: Option<StreamPermit>,
 }
@@ -122,6 +124,7 @@ impl Link {
             taken: 0,
             refusals: 0,
             incoming: Vec::new(),
+            partial_bytes: 0,
             read_permit: None,
             write_permit: None,
         }
@@ -340,6 +343,13 @@ impl Link {
             self.incoming.remove(at);
         }
         Poll::Pending
+    }
+
+    /// What has come of the next message. `None` if that is as much as at the last call.
+    pub(super) fn take_partial_frame(&mut self) -> Option<&[u8]> {
+        let buffers = self.incoming.iter().map(|incoming| &incoming.frames.read_buffer()[..]);
+        let partial = buffers.max_by_key(|buffer| buffer.len()).unwrap_or_default();
+        (std::mem::replace(&mut self.partial_bytes, partial.len()) != partial.len()).then_some(partial)
     }
 
     /// Writes the queue. Ready when the peer can no longer be reached.

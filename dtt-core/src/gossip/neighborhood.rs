@@ -5,11 +5,14 @@ use std::collections::HashMap;
 use iroh::EndpointId;
 
 use super::neighbor_kind::NeighborKind;
+use crate::base::{ids::SessionId, time::Instant};
 
 #[derive(Debug, Default)]
 pub(crate) struct Neighborhood {
     /// The neighbors outside of the active view. A neighbor is entered before its `NeighborUp`.
     pub(crate) kinds: HashMap<EndpointId, NeighborKind>,
+    /// The neighbors that are in the middle of a pushed payload: its claimed session, and when bytes last came. A change wakes nobody.
+    pub(crate) arriving: HashMap<EndpointId, (SessionId, Instant)>,
     /// Whether this leaf has to take messages, since a neighbor gets them through it.
     pub(crate) must_forward: bool,
     /// Whether this leaf has found only members without room for it.

@@ -35,7 +35,9 @@ fuzz_target!(|input: (bool, Vec<Step>)| {
     for step in input.1.into_iter().take(300) {
         match step {
             Step::Bytes(from, bytes) => {
+                let pushed = Message::pushed_content(&bytes);
                 let Some(message) = Message::from_bytes(&bytes) else { continue };
+                assert_eq!(pushed.is_some(), matches!(message, Message::Push(_)));
                 assert_eq!(Message::from_bytes(&message.append_to(Vec::new())).as_ref(), Some(&message));
                 tree.receive(now, from, message, &mut out);
             }

@@ -9,15 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::DeliveryDriver;
 use crate::{
-    base::{
-        ids::{PeerId, SessionId},
-        time::Instant,
-    },
+    base::ids::{PeerId, SessionId},
     delivery::{
         control::GetPayload,
-        payloads::source::Providers,
-        replica::{Arrival, Verified},
-        timers,
+        replica::{Arrival, Download, Progress, Stop, Verified},
     },
     peers::Response,
 };
@@ -28,7 +23,7 @@ const MAX_WAITING: usize = 3 * MAX_WAITING_OF_ONE;
 const MAX_WAITING_OF_ONE: usize = 4096;
 
 impl DeliveryDriver {
-    pub(crate) fn end_fetch(&mut self, number: u64, content: Option<Bytes>) {
+    pub(crate) fn end_fetch(&mut self, number: u64, content: Result<Bytes, Stop>) {
         let Some((incomplete, _)) = self.incomplete.remove(&number) else { return };
         if let Entry::Occupied(mut count) = self.incomplete_of.entry(incomplete.id.author) {
             *count.get_mut() -= 1;
@@ -40,10 +35,13 @@ impl DeliveryDriver {
     }
 
     /// The payload of a message has come, or cannot be had.
-    pub(super) fn fetched(&self, message: Verified, content: Option<Bytes>) {
+    pub(super) fn fetched(&self, message: Verified, content: Result<Bytes, Stop>) {
         self.apply(|replica| match content {
-            Some(content) => _ = replica.receive(&message.complete(content), Arrival::Payload),
-            None => replica.payload_failed(message.id, message.number, *message.message.delivered_from.as_bytes()),
+            Ok(content) => _ = replica.receive(&message.complete(content), Arrival::Payload),
+            Err(Stop::Postponed) => replica.payload_postponed(message.id, message.number),
+            Err(Stop::Failed) => {
+                replica.payload_failed(message.id, message.number, *message.message.delivered_from.as_bytes())
+            }
         });
     }
 
@@ -60,71 +58,42 @@ impl DeliveryDriver {
         let most = self.incomplete_of.iter().map(|(author, count)| (*count, *author)).max();
         let Some((_, author)) = most.filter(|(count, _)| *count > waiting + 1) else { return false };
         let last = self.incomplete.iter().rev().find(|(_, (incomplete, _))| incomplete.id.author == author);
-        last.map(|(number, _)| *number).into_iter().for_each(|last| self.end_fetch(last, None));
+        last.map(|(number, _)| *number).into_iter().for_each(|last| self.end_fetch(last, Err(Stop::Failed)));
         true
     }
 
-    /// Fetches a payload, after a pause at the earliest, from the node that delivered the message, and from other neighbors.
+    /// Fetches a payload, after a pause at the earliest.
     pub(crate) fn fetch(&mut self, incomplete: Verified) {
-        let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
-        let (author, id) = (incomplete.id.author, (incomplete.id, incomplete.number));
-        let waiting = self.incomplete_of.get(&author).copied().unwrap_or(0);
+        let Verified { id, number, payload: Some(payload), .. } = incomplete else { return };
+        let waiting = self.incomplete_of.get(&id.author).copied().unwrap_or(0);
         let has_room = self.incomplete.len() < MAX_WAITING || self.make_room(waiting);
         if waiting >= MAX_WAITING_OF_ONE || !has_room {
-            return self.fetched(incomplete, None);
+            return self.fetched(incomplete, Err(Stop::Failed));
         }
-        let (first, Some(payload), number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches)
-        else {
-            return;
-        };
-        let author_id = incomplete.message.origin.map(|origin| origin.author).filter(|id| *id != control.id());
+        let source = *incomplete.message.delivered_from.as_bytes();
+        let serial = self.fetches;
         self.fetches += 1;
-        *self.incomplete_of.entry(author).or_default() += 1;
-        let stop = CancellationToken::new();
-        self.incomplete.insert(number, (incomplete, stop.clone().drop_guard()));
+        *self.incomplete_of.entry(id.author).or_default() += 1;
+        let token = CancellationToken::new();
+        self.incomplete.insert(serial, (incomplete, token.clone().drop_guard()));
         if self.delivery.membership.is_paused() {
             return;
         }
-        let gossip = self.gossip.clone();
+        let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
         let fetch = async move {
-            let begin = Instant::now();
-            let around = || {
-                let mut neighbors = delivery.membership.neighbors();
-                neighbors
-                    .retain(|peer| *peer.as_bytes() == author || !delivery.membership.kind_of(peer).is_leaf());
-                // Without any neighbor, this node may be offline: the fetching waits.
-                let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
-                let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
-                if !neighbors.is_empty() && begin.elapsed() > timers::PAYLOAD_FAR_WAIT {
-                    let keepers = delivery.replica().keepers().into_iter();
-                    neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
-                }
-                Providers {
-                    neighbors,
-                    author: author_id.map(|_| author),
-                    is_own: author == *control.id().as_bytes(),
-                    author_is_responsive: author_id.is_some_and(|author| control.peers.is_responsive(&author)),
-                    author_left: control.auth.has_left(&author),
-                    is_online: dht.is_reached(),
-                    is_stored: delivery.log.iter().any(|log| log.index(|held| held.contains(&id.0, id.1))),
-                }
+            let control = &control;
+            let plan = |progress: &Progress| {
+                let has_author_left = control.auth.has_left(&id.author);
+                let download = Download { id, number, source, has_author_left, is_online: dht.is_reached() };
+                delivery.update(|replica| replica.plan_download(&download, progress))
             };
-            let ask = |peer: PeerId, more| {
-                if peer == author {
-                    super::locate(&delivery, &gossip, &peer);
-                }
-                let control = control.clone();
-                async move {
-                    control
-                        .call(EndpointId::from_bytes(&peer).ok()?, &GetPayload(payload), Some(more))
-                        .await
-                        .ok()
-                        .map(Response::frames)
-                }
+            let request = |peer: PeerId, more| async move {
+                let peer = EndpointId::from_bytes(&peer).ok()?;
+                control.call(peer, &GetPayload(payload), Some(more)).await.ok().map(Response::frames)
             };
-            delivery.payloads.fetch(author, payload, around, ask).await
+            let result = token.run_until_cancelled(delivery.payloads.fetch((id, number), payload, plan, request)).await;
+            (serial, result.unwrap_or(Err(Stop::Postponed)))
         };
-        let fetch = async move { (number, stop.run_until_cancelled_owned(fetch).await.flatten()) };
         self.payloads.push(fetch.boxed());
     }
 }

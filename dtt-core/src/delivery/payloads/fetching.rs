@@ -5,7 +5,7 @@
 //! peer, so a slow one cannot delay completion. On a congested link every piece is overdue, so repeated requests for a piece back off.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap},
     sync::{Mutex, MutexGuard},
     time::Duration,
 };
@@ -17,10 +17,7 @@ use futures_util::{
 };
 use tokio::sync::mpsc;
 
-use super::{
-    payload::{Parts, Payload},
-    source::{Availability, Providers, Source},
-};
+use super::payload::{Parts, Payload};
 use crate::{
     base::{
         backoff::Backoff,
@@ -28,7 +25,10 @@ use crate::{
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
-    delivery::timers,
+    delivery::{
+        replica::{Progress, Provider, Stop},
+        timers,
+    },
     wire::v2::Part,
 };
 
@@ -40,10 +40,8 @@ const PIPELINE_DEPTH: usize = 4;
 /// The depth grows to this while pieces come quickly, as in slow start. With several sources, that would get the same pieces to all members.
 const MAX_PIPELINE_DEPTH: usize = 16;
 
-pub(super) struct Fetching<'a, N, A> {
+pub(super) struct Fetching<'a, A> {
     payload: &'a Payload,
-    source: &'a Source,
-    providers: N,
     request: A,
     plan: Mutex<Plan>,
 }
@@ -58,11 +56,12 @@ struct Plan {
     /// When the last piece came, and how long it took.
     last_piece: Instant,
     took: Duration,
+    has_pieces: bool,
     has_one_source: bool,
     /// Peers in backoff, and when it ends.
     backoffs: HashMap<PeerId, Instant>,
-    /// Peers whose response ended before the payload was complete.
-    lacking: HashSet<PeerId>,
+    /// Holders whose last response was empty or wrong.
+    refused: BTreeSet<PeerId>,
 }
 
 #[derive(Clone, Copy)]
@@ -111,118 +110,78 @@ impl Plan {
     }
 }
 
-impl<'a, N, A, F> Fetching<'a, N, A>
+impl<'a, A, F> Fetching<'a, A>
 where
-    N: Fn() -> Providers,
     A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
     F: Future<Output = Option<BoxStream<'static, Bytes>>>,
 {
-    pub(super) fn new(payload: &'a Payload, source: &'a Source, providers: N, request: A) -> Self {
+    pub(super) fn new(payload: &'a Payload, request: A) -> Self {
         let pieces = payload.payload.pieces() as usize;
         let plan = Plan {
             offers: vec![0; pieces],
             requested: vec![None; pieces],
             presumed_offers: 0,
             last_piece: Instant::now(),
+            has_pieces: false,
             took: timers::PIECE_GRACE,
-            has_one_source: providers().neighbors.len() == 1,
+            has_one_source: false,
             backoffs: HashMap::new(),
-            lacking: HashSet::new(),
+            refused: BTreeSet::new(),
         };
-        Self { payload, source, providers, request, plan: plan.into() }
+        Self { payload, request, plan: plan.into() }
     }
 
-    /// Returns whether the whole payload has arrived.
-    pub(super) async fn run(&self) -> bool {
+    /// Runs until the whole payload has arrived, or the scheduler stops it.
+    pub(super) async fn run(&self, providers: impl Fn(&Progress) -> Result<Vec<Provider>, Stop>) -> Result<(), Stop> {
         let (mut responses, mut busy) = (FuturesUnordered::new(), Vec::new());
-        let (mut parts, mut awaited) = (self.payload.parts.subscribe(), Instant::now());
+        let mut parts = self.payload.parts.subscribe();
         loop {
-            let (providers, running) = ((self.providers)(), self.source.running_since());
-            let availability = if self.awaits_author(&providers, &busy) {
-                awaited = Instant::now();
-                Availability::Offered
-            } else {
-                self.availability(&providers, &busy)
-            };
-            let since = running.max(awaited);
-            if self.has_timed_out(&providers, since) || self.source.gives_up(&providers, availability, since) {
-                return false;
-            }
-            while let Some(peer) = self.next_peer(&providers, &busy) {
-                busy.push((peer, Instant::now()));
-                responses.push(self.get_from(peer));
+            let providers = providers(&self.progress())?;
+            self.plan().has_one_source = providers.len() == 1;
+            while let Some(provider) = self.next_provider(&providers, &busy) {
+                busy.push(provider.peer);
+                responses.push(self.get_from(provider));
             }
             let is_whole = async { parts.wait_for(Parts::are_whole).await.is_ok() };
             tokio::select! {
-                is_whole = is_whole => return is_whole,
+                biased;
+                true = is_whole => return Ok(()),
                 Some(peer) = responses.next() => {
-                    let index = busy.iter().position(|(busy, _)| *busy == peer);
+                    let index = busy.iter().position(|busy| *busy == peer);
                     index.map(|index| busy.swap_remove(index));
                 }
-                () = sleep(timers::PAYLOAD_POLL_INTERVAL) => {}
+                () = sleep(timers::TICK) => {}
             }
         }
     }
 
-    /// Whether the author's response is pending. That time does not count toward the timeouts: an author without the payload responds at
-    /// once, and the failure detector notices a dead one.
-    fn awaits_author(&self, providers: &Providers, busy: &[(PeerId, Instant)]) -> bool {
-        let is_awaited = |(peer, since): &(PeerId, Instant)| {
-            Some(*peer) == providers.author
-                && (!self.plan().backoffs.contains_key(peer) || since.elapsed() > timers::PEER_FETCHING_AFTER)
-        };
-        providers.author_is_responsive && !providers.author_left && busy.iter().any(is_awaited)
-    }
-
-    fn has_timed_out(&self, providers: &Providers, since: Instant) -> bool {
-        let mut plan = self.plan();
-        if providers.neighbors.is_empty() {
-            // The timeout does not run without neighbors.
-            plan.last_piece = Instant::now();
-        }
-        let has_hashes = !self.payload.parts.borrow().hashes.is_empty();
-        let pieces = self.payload.payload.pieces() as u32;
-        plan.last_piece.max(since).elapsed()
-            > if has_hashes { timers::PIECE_TIMEOUT } else { timers::HASHES_TIMEOUT + timers::HASH_TIME * pieces }
-    }
-
-    /// Estimates availability from the open requests. `busy` has the peer and start time of each.
-    fn availability(&self, providers: &Providers, busy: &[(PeerId, Instant)]) -> Availability {
+    fn progress(&self) -> Progress {
         let (plan, parts) = (self.plan(), self.payload.parts.borrow());
-        // If the author cannot supply the payload, a peer that is fetching it may be waiting for this node.
-        let author_lacks = providers.is_own || providers.author.is_some_and(|author| plan.lacking.contains(&author));
-        let may_come = !providers.author_left && !author_lacks;
-        let mut offers = plan.offers.iter().zip(&parts.pieces);
-        if offers.any(|(offers, piece)| *offers > 0 && piece.is_none()) {
-            Availability::Offered
-        } else if may_come && busy.iter().any(|(_, begin)| begin.elapsed() > timers::PEER_FETCHING_AFTER) {
-            Availability::PeerFetching
-        } else {
-            Availability::Unavailable
+        Progress {
+            idle: plan.last_piece.elapsed(),
+            has_pieces: plan.has_pieces,
+            is_offered: plan.offers.iter().zip(&parts.pieces).any(|(offers, piece)| *offers > 0 && piece.is_none()),
+            refused: plan.refused.iter().copied().collect(),
         }
     }
 
-    /// The peer for one more request: the one with the fewest open. A small payload is fetched from one neighbor unless that stalls.
-    fn next_peer(&self, providers: &Providers, busy: &[(PeerId, Instant)]) -> Option<PeerId> {
-        let (plan, neighbors) = (self.plan(), &providers.neighbors);
+    /// The peer for one more request: the one with the fewest open. A small payload is fetched from one peer unless that stalls.
+    fn next_provider(&self, providers: &[Provider], busy: &[PeerId]) -> Option<Provider> {
+        let plan = self.plan();
         let useful = self.payload.payload.pieces().div_ceil(PIPELINE_DEPTH as u64) as usize;
         if busy.len() >= useful && plan.last_piece.elapsed() <= timers::PIECE_GRACE {
             return None;
         }
-        // A neighbor that cannot be asked now keeps its share.
-        let share = (CONCURRENT_REQUESTS / neighbors.len().max(1)).clamp(1, useful);
-        let open_requests = |peer: &PeerId| busy.iter().filter(|(busy, _)| busy == peer).count();
-        let is_in_backoff = |peer: &PeerId| plan.backoffs.get(peer).is_some_and(|until| *until > Instant::now());
-        let is_stuck =
-            !neighbors.is_empty() && !providers.author_left && plan.last_piece.elapsed() > timers::PEER_FETCHING_AFTER;
-        let author = providers.author.filter(|author| is_stuck && open_requests(author) == 0);
-        let free =
-            neighbors.iter().copied().chain(author).filter(|peer| !is_in_backoff(peer) && open_requests(peer) < share);
-        free.min_by_key(open_requests)
+        // A peer that cannot be asked now keeps its share.
+        let share = (CONCURRENT_REQUESTS / providers.len().max(1)).clamp(1, useful);
+        let open_requests = |it: &Provider| busy.iter().filter(|busy| **busy == it.peer).count();
+        let is_in_backoff = |it: &Provider| plan.backoffs.get(&it.peer).is_some_and(|until| *until > Instant::now());
+        providers.iter().copied().filter(|it| !is_in_backoff(it) && open_requests(it) < share).min_by_key(open_requests)
     }
 
     /// Gets pieces from a member until its response ends. Returns the member.
-    async fn get_from(&self, peer: PeerId) -> PeerId {
+    async fn get_from(&self, provider: Provider) -> PeerId {
+        let peer = provider.peer;
         let is_presumed = self.presumes_offers();
         self.plan().presumed_offers += u32::from(is_presumed);
         let count = self.payload.payload.pieces() as usize;
@@ -231,9 +190,10 @@ where
             offers.pieces.fill(Offer::Has);
             offers.next = Some(0);
         }
-        let pause = match self.download(peer, &mut offers).await {
+        let pause = match self.download(provider, &mut offers).await {
             Ok(()) => timers::FETCH_BACKOFF,
             Err(Violation(reason)) => {
+                self.plan().refused.insert(peer);
                 let peer = iroh::EndpointId::from_bytes(&peer)
                     .ok()
                     .map(|id| tracing::field::display(id.fmt_short().to_string()));
@@ -253,19 +213,19 @@ where
         peer
     }
 
-    async fn download(&self, peer: PeerId, offers: &mut Offers) -> Result<(), Violation> {
+    async fn download(&self, Provider { peer, is_holder }: Provider, offers: &mut Offers) -> Result<(), Violation> {
         let (wants, more) = mpsc::unbounded_channel();
-        if self.is_only_source(peer) {
+        if is_holder && self.is_only_source(peer) {
             let all = 0..offers.pieces.len();
             self.offered(offers, all)?;
         }
         let mut awaited = self.want(peer, offers, 0, &wants);
         let Some(mut response) = (self.request)(peer, more).await else { return Ok(()) };
-        let on_response_end = || {
-            self.plan().lacking.insert(peer);
-            Ok(())
+        let Some(hashes) = response.next().await else {
+            self.plan().refused.extend(is_holder.then_some(peer));
+            return Ok(());
         };
-        let Some(hashes) = response.next().await else { return on_response_end() };
+        self.plan().refused.remove(&peer);
         if !self.payload.payload.has_hashes(&hashes) {
             return Err(Violation("wrong hashes"));
         }
@@ -279,9 +239,9 @@ where
             tokio::select! {
                 frame = response.next() => match frame {
                     Some(frame) => awaited -= usize::from(self.take(&frame, &hashes, offers)?),
-                    None => return on_response_end(),
+                    None => return Ok(()),
                 },
-                () = sleep(timers::PAYLOAD_POLL_INTERVAL) => {}
+                () = sleep(timers::TICK) => {}
             }
         }
     }
@@ -297,12 +257,11 @@ where
         self.payload.payload.pieces() <= PIPELINE_DEPTH as u64
     }
 
-    /// Whether the peer is the author of a large payload, and the only neighbor. Its offers would tell nothing new. An author whose
-    /// response has ended before may lack the payload.
+    /// Whether the peer is the only provider of a large payload. If it is a holder, its offers would tell nothing new. One whose response
+    /// has ended before may lack the payload after all.
     fn is_only_source(&self, peer: PeerId) -> bool {
-        let Providers { neighbors, author, author_is_responsive, author_left, .. } = (self.providers)();
-        let is_author = author == Some(peer) && author_is_responsive && !author_left;
-        !self.is_small() && neighbors == [peer] && is_author && !self.plan().backoffs.contains_key(&peer)
+        let plan = self.plan();
+        !self.is_small() && plan.has_one_source && !plan.backoffs.contains_key(&peer)
     }
 
     fn offered(&self, offers: &mut Offers, numbers: impl Iterator<Item = usize>) -> Result<(), Violation> {
@@ -360,7 +319,7 @@ where
             plan.took =
                 plan.requested[number].map_or(timers::PIECE_GRACE, |last| now - last.at).min(timers::MAX_PIECE_TIME);
             plan.last_piece = now;
-            self.source.on_piece();
+            plan.has_pieces = true;
         }
         Ok(true)
     }

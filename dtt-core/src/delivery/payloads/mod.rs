@@ -1,6 +1,8 @@
 //! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has while the rest
 //! still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here. While logs are compared,
 //! pieces are sent unsolicited (`inline.rs`). `resuming.rs` stores the pieces in both cases.
+//!
+//! This folder only transfers pieces. The replica's backlog decides how long a payload is held, and its scheduler whom to ask.
 
 mod cache;
 mod fetching;
@@ -8,12 +10,9 @@ pub(crate) mod inline;
 mod payload;
 mod resuming;
 mod serving;
-pub(crate) mod source;
+mod window;
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, Weak},
-};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures_util::{
@@ -27,14 +26,18 @@ use self::{
     fetching::Fetching,
     payload::{Parts, Payload},
     serving::{REQUEST_COST, Serving},
-    source::{MAX_WEIGHT, Providers, Source, weight},
+    window::{MAX_WEIGHT, Window, weight},
 };
-use super::timers;
+use super::{
+    replica::{Progress, Provider, Stop},
+    timers,
+};
 use crate::{
     base::{
-        ids::PeerId,
+        ids::{PeerId, SessionId},
         sync::Unpoisoned,
         time::{Instant, timeout, timeout_at},
+        weak_map::WeakMap,
     },
     peers::FollowUp,
     stats::Counter,
@@ -54,7 +57,7 @@ pub(crate) struct Payloads {
     inserted: Notify,
     fetches: Semaphore,
     /// The authors whose payloads are being fetched.
-    sources: Mutex<HashMap<PeerId, Weak<Source>>>,
+    windows: Mutex<WeakMap<PeerId, Window>>,
     pub(crate) fetched: Counter,
     pub(crate) served: Arc<Counter>,
 }
@@ -67,7 +70,7 @@ impl Payloads {
             cache: Cache::new(max).into(),
             inserted: Notify::new(),
             fetches: Semaphore::new(MAX_FETCHES * MAX_WEIGHT),
-            sources: Mutex::default(),
+            windows: WeakMap::new().into(),
             fetched: Counter::default(),
             served: Arc::default(),
         }
@@ -163,72 +166,51 @@ impl Payloads {
             None if allows(REQUEST_COST) => self.find(&wanted).await,
             None => None,
         };
-        let serving = payload.and_then(|payload| Serving::new(payload, peer, more, Box::new(allows), self.served.clone()));
+        let serving =
+            payload.and_then(|payload| Serving::new(payload, peer, more, Box::new(allows), self.served.clone()));
         serving.map_or_else(|| stream::empty().boxed(), Serving::frames)
     }
 
-    /// The state shared by all fetches of this author's payloads.
-    fn source(&self, author: PeerId) -> Arc<Source> {
-        let mut sources = self.sources.lock().unpoisoned();
-        let source = sources.get(&author).and_then(Weak::upgrade);
-        if let Some(source) = source.filter(|source| !source.abandoned.is_cancelled()) {
-            return source;
-        }
-        sources.retain(|_, source| source.strong_count() > 0);
-        let source = Arc::new(Source::new());
-        sources.insert(author, Arc::downgrade(&source));
-        source
-    }
-
-    /// Fetches a payload of this author from the neighbors. `request` opens a request to one of them, and sends the channel's frames on it.
-    /// `None` if the payload is too large, or if nobody has it.
+    /// Fetches a payload when its turn has come. `providers` is the scheduler's plan. `request` opens a request to one of those peers, and
+    /// sends the channel's frames on it.
     pub(crate) async fn fetch<N, A, F>(
         &self,
-        author: PeerId,
+        (id, number): (SessionId, u64),
         wanted: Detached,
         providers: N,
         request: A,
-    ) -> Option<Bytes>
+    ) -> Result<Bytes, Stop>
     where
-        N: Fn() -> Providers,
+        N: Fn(&Progress) -> Result<Vec<Provider>, Stop>,
         A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
         F: Future<Output = Option<BoxStream<'static, Bytes>>>,
     {
         if wanted.length > self.max as u64 || wanted.length == 0 {
-            return None;
+            return Err(Stop::Failed);
         }
-        let source = self.source(author);
-        let fetch = async {
-            let permit = source.acquire(&wanted).await.ok()?;
-            let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.ok()?;
-            let begin = Instant::now();
-            // Boxed, so that the many futures that wait for a permit stay small.
-            let content = Box::pin(async {
-                if let Some(log) = self.log.as_ref().filter(|_| providers().is_stored)
-                    && let Some((_, content)) = log.reader().payload(wanted).await
-                {
-                    return Some(content);
-                }
-                // A message may arrive by gossip and in a history at once, and several messages may have the same content.
-                let download = || self.fetch_now(&source, wanted, providers, request);
-                source.download(wanted).get_or_init(download).await.clone()
-            })
-            .await;
-            source.adapt(permit, content.is_some().then(|| begin.elapsed()));
-            content
-        };
-        source.abandoned.run_until_cancelled(fetch).await.flatten()
+        let window = self.windows.lock().unpoisoned().get_or_default(id.author);
+        let permit = window.acquire(&wanted).await.or(Err(Stop::Failed))?;
+        let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.or(Err(Stop::Failed))?;
+        let begin = Instant::now();
+        // Boxed, so that the many futures that wait for a permit stay small.
+        let fetch = Box::pin(async {
+            // A history may repeat what the log has.
+            if let Some(log) = self.log.as_ref().filter(|log| log.index(|held| held.contains(&id, number)))
+                && let Some((_, content)) = log.reader().payload(wanted).await
+            {
+                return Ok(content);
+            }
+            // Several messages may have the same content.
+            window.download(wanted).get_or_try_init(|| self.fetch_now(wanted, providers, request)).await.cloned()
+        });
+        let content = fetch.await?;
+        window.adapt(permit, begin.elapsed());
+        Ok(content)
     }
 
-    async fn fetch_now<N, A, F>(
-        &self,
-        source: &Source,
-        wanted: Detached,
-        providers: N,
-        request: A,
-    ) -> Option<Bytes>
+    async fn fetch_now<N, A, F>(&self, wanted: Detached, providers: N, request: A) -> Result<Bytes, Stop>
     where
-        N: Fn() -> Providers,
+        N: Fn(&Progress) -> Result<Vec<Provider>, Stop>,
         A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
         F: Future<Output = Option<BoxStream<'static, Bytes>>>,
     {
@@ -236,7 +218,7 @@ impl Payloads {
         let existing = self.get(&wanted);
         let parts = existing.as_ref().map_or_else(|| Parts::none(&wanted), |existing| existing.parts.borrow().clone());
         if let Some(whole) = parts.whole {
-            return Some(whole);
+            return Ok(whole);
         }
         let parts = watch::Sender::new(Parts { given_up: false, ..parts });
         // Pieces that were served earlier still count against each peer's free quota.
@@ -244,18 +226,21 @@ impl Payloads {
         let payload = Payload { payload: wanted, parts, served };
         self.keep(payload.clone());
         let given_up = GiveUp(self, &payload);
-        let fetching = Fetching::new(&payload, source, &providers, request);
-        let transfer = async { timeout(payload.transfer_timeout(), fetching.run()).await.unwrap_or(false) };
-        if !resuming::run(self.log.as_ref(), &wanted, &payload.parts, transfer).await {
-            return None;
-        }
+        let fetching = Fetching::new(&payload, request);
+        let mut result = Err(Stop::Failed);
+        let transfer = async {
+            result = timeout(payload.transfer_timeout(), fetching.run(providers)).await.unwrap_or(result);
+            result.is_ok()
+        };
+        resuming::run(self.log.as_ref(), &wanted, &payload.parts, transfer).await;
+        result?;
         std::mem::forget(given_up);
         self.fetched.add(1);
         payload.parts.send_modify(Parts::join);
         let content = payload.parts.borrow().whole.clone();
         // The full size may force evictions.
         self.keep(payload);
-        content
+        content.ok_or(Stop::Failed)
     }
 }
 

@@ -5,10 +5,7 @@ use std::{collections::HashMap, time::Duration};
 use bytes::{Bytes, BytesMut};
 use tokio::sync::watch;
 
-use crate::{
-    base::ids::PeerId,
-    wire::v2::Detached,
-};
+use crate::{base::ids::PeerId, wire::v2::Detached};
 
 /// Responses per payload and peer that bypass the rate limit. A peer downloads on several streams.
 const FREE_RESPONSES: u32 = 8;

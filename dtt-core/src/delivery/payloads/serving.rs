@@ -9,9 +9,7 @@ use futures_util::{
 };
 use tokio::sync::watch;
 
-use super::{
-    payload::{Parts, Payload},
-};
+use super::payload::{Parts, Payload};
 use crate::{
     base::{
         ids::PeerId,
@@ -102,8 +100,8 @@ impl Serving {
                     return None;
                 }
                 if piece.is_some() && self.payload.served.send_if_modified(|served| served.give(self.peer)) {
- self.members.add(1);
-}
+                    self.members.add(1);
+                }
                 return Some(frame);
             }
             if self.parts.borrow().given_up {

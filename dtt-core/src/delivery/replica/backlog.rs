@@ -12,7 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 pub(super) use self::neighbor::Retained;
-use self::{neighbor::Neighbor, queue::{Entry, Position, Queue, Rank}};
+use self::{
+    neighbor::Neighbor,
+    queue::{Entry, Position, Queue, Rank},
+};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
@@ -262,8 +265,7 @@ impl Backlog {
 
     /// A session with a small share always goes on, so that a busy author does not block the others.
     fn is_within(&self, now: Millis, id: &SessionId, limit: u64) -> bool {
-        let Some(queue) = self.queues.get(id).filter(|_| self.waits && self.bytes >= self.window / 2)
-        else {
+        let Some(queue) = self.queues.get(id).filter(|_| self.waits && self.bytes >= self.window / 2) else {
             return true;
         };
         self.awaited_lag(now, queue) < limit / 4 / self.queues.len() as u64 || self.total_awaited_lag(now) < limit
@@ -277,13 +279,19 @@ impl Backlog {
     pub(super) fn may_publish(&self, now: Millis, id: &SessionId) -> bool {
         let Some(queue) = self.queues.get(id) else { return true };
         let limit = self.retention / 4 * 3;
-        self.least_gossip_lag(now, queue) < MAX_LEAD && self.least_lag(now, queue) < limit && self.is_within(now, id, limit)
+        self.least_gossip_lag(now, queue) < MAX_LEAD
+            && self.least_lag(now, queue) < limit
+            && self.is_within(now, id, limit)
     }
 
     /// Whether a neighbor that is waited for may have to fetch messages of a session.
     pub(super) fn is_fetched(&self, now: Millis, id: &SessionId) -> bool {
         self.queues.get(id).is_some_and(|queue| {
-            let lag = if self.waits { self.awaited_lag(now, queue) } else { self.least_lag(now, queue).max(self.least_gossip_lag(now, queue)) };
+            let lag = if self.waits {
+                self.awaited_lag(now, queue)
+            } else {
+                self.least_lag(now, queue).max(self.least_gossip_lag(now, queue))
+            };
             lag > 0 && (queue.may_be_skipped || self.neighbors.values().any(|it| it.flow == Flow::Fetching))
         })
     }
@@ -342,7 +350,8 @@ impl Backlog {
             && now >= progress_at + ms(timers::BACKLOG_TIMEOUT)
         {
             self.by_progress.pop_first();
-            let downloaded_at = self.neighbors.get(&peer).and_then(|it| it.downloaded_at).filter(|at| *at > progress_at);
+            let downloaded_at =
+                self.neighbors.get(&peer).and_then(|it| it.downloaded_at).filter(|at| *at > progress_at);
             match downloaded_at.zip(self.queues.get_mut(&id).and_then(|queue| queue.readers.get_mut(&peer))) {
                 Some((at, (_, progress_at))) => {
                     *progress_at = at;
@@ -361,7 +370,8 @@ impl Backlog {
             let is_fetching = now < neighbor.active_until && self.busy_queues().any(|queue| is_behind(peer, queue));
             Some((*peer, if is_fetching { Flow::Fetching } else { Flow::Buffered })).filter(|it| it.1 != neighbor.flow)
         };
-        let changes: Vec<_> = self.neighbors.iter().filter(|(_, it)| it.retained == Retained::All).filter_map(change).collect();
+        let changes: Vec<_> =
+            self.neighbors.iter().filter(|(_, it)| it.retained == Retained::All).filter_map(change).collect();
         for (peer, flow) in &changes {
             if *flow == Flow::Fetching {
                 probe::reached("fell_behind");

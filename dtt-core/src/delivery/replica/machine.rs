@@ -425,8 +425,8 @@ impl Replica {
         self.links.set_idle_aside();
     }
 
-    fn schedule(&mut self) {
-        let run = Run {
+    fn scheduler_run(&mut self) -> Run<'_> {
+        Run {
             scheduler: &mut self.scheduler,
             index: &mut self.index,
             links: &mut self.links,
@@ -435,8 +435,11 @@ impl Replica {
             offset: self.offset,
             awake_since: self.awake_since,
             is_mixed: self.is_mixed,
-        };
-        for (peer, sessions) in run.run() {
+        }
+    }
+
+    fn schedule(&mut self) {
+        for (peer, sessions) in self.scheduler_run().run() {
             self.begin_want(peer, sessions);
         }
         let retries = self.links.active().filter_map(|link| link.fetch.retry_at);

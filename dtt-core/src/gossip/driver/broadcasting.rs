@@ -6,9 +6,12 @@ use iroh::EndpointId;
 use iroh_gossip::{api, proto};
 
 use super::{Due, GossipDriver, frame};
-use crate::gossip::{
-    channel::{Broadcast, Content, OnPush},
-    plumtree::{Gossip, Message, Output, Plumtree},
+use crate::{
+    base::time::Instant,
+    gossip::{
+        channel::{Broadcast, Content, OnPush},
+        plumtree::{Gossip, Message, Output, Plumtree},
+    },
 };
 
 impl GossipDriver {
@@ -47,6 +50,19 @@ impl GossipDriver {
             self.tree_wakes = Some(at);
             self.timers.insert(self.begin + at, Due::Tree);
         }
+    }
+
+    /// Lets delivery know whether a neighbor is in the middle of a pushed payload.
+    pub(super) fn note_arriving(&mut self, peer: EndpointId) {
+        let Some(partial) = self.links.get_mut(&peer).and_then(|link| link.take_partial_frame()) else { return };
+        let session = frame::pushed_session(partial).filter(|_| self.neighbors.contains(&peer));
+        self.inbox.neighborhood.send_if_modified(|it| {
+            match session {
+                Some(id) => it.arriving.insert(peer, (id, Instant::now())),
+                None => it.arriving.remove(&peer),
+            };
+            false
+        });
     }
 
     fn send_tree(&mut self, to: EndpointId, message: Message, on_push: Option<&OnPush>) {

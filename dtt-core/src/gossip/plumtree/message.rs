@@ -55,6 +55,13 @@ impl Message {
         postcard::from_bytes(bytes).ok()
     }
 
+    /// If these bytes begin like a [`Message::Push`], the rest from its content on.
+    pub fn pushed_content(beginning: &[u8]) -> Option<&[u8]> {
+        const PUSH: u32 = 6;
+        let ((kind, _id, _length), rest) = postcard::take_from_bytes::<(u32, Id, u64)>(beginning).ok()?;
+        (kind == PUSH).then_some(rest)
+    }
+
     /// Appends the message to `bytes`.
     pub fn append_to(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         if let Self::Gossip(gossip) | Self::Push(gossip) = self {

@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use lru::LruCache;
 
-use crate::{base::{ids::SessionId, ranges::Ranges, timeline::Millis}, wire::v2::{Detached, Envelope}};
+use crate::{
+    base::{ids::SessionId, ranges::Ranges, timeline::Millis},
+    wire::v2::{Detached, Envelope},
+};
 
 /// What an entry costs beside its bytes.
 const OVERHEAD: usize = 128;

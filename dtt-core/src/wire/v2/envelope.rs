@@ -230,6 +230,13 @@ impl Envelope {
         bytes.strip_prefix(&[MAGIC])?.get(1..)?.first_chunk()
     }
 
+    /// The session that these bytes name, unverified.
+    #[cfg(feature = "net")]
+    pub(crate) fn claimed_session(bytes: &[u8]) -> Option<crate::base::ids::SessionId> {
+        let (flags, author, head) = read(bytes.first_chunk()?);
+        Some(crate::base::ids::SessionId { author, session: head.session, signed: flags & UNSIGNED == 0 })
+    }
+
     /// Whether these bytes begin like an envelope whose payload is elsewhere.
     pub(crate) fn claims_detached(bytes: &[u8]) -> bool {
         matches!(bytes, [MAGIC, flags, ..] if flags & DETACHED != 0)

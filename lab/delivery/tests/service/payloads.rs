@@ -208,7 +208,8 @@ fn a_small_payload_comes_from_its_only_holder_over_a_slow_link() {
 fn a_slow_dashboard_does_not_keep_a_keeper_from_taking_a_cameras_payloads() {
     simulate(async |mut world| {
         for mode in ["skip", "wait"] {
-            let options = with_options(&format!("log.path=/log,delivery.max_payload=200000,delivery.slow_members={mode}"));
+            let options =
+                with_options(&format!("log.path=/log,delivery.max_payload=200000,delivery.slow_members={mode}"));
             let keeper = world.peer().await.join_with(&Ticket::random(), options).await;
             let machine = Machine::new(&mut world);
             let dashboard = machine.start().await.meet_with(&keeper, with_options(JOB)).await;
@@ -255,5 +256,29 @@ fn a_slow_member_that_is_no_neighbor_of_a_fast_author_loses_no_payload() {
         let published = author.publish(numbered(0..70, 400_000));
         receives(&mut events, 0..70).await;
         published.await;
+    });
+}
+
+#[test]
+fn a_payload_crosses_a_slow_uplink_once() {
+    simulate(async |mut world| {
+        for (rate, options) in [(16_000, JOB), (16_000, "log.path=/log"), (64_000, JOB)] {
+            let keeper = Machine::new(&mut world).found().await;
+            let machine = Machine::new(&mut world);
+            let patient = with_options(&format!("{options},timeouts.broadcast_timeout=1min"));
+            let device = machine.start().await.meet_with(&keeper, patient).await;
+            let mut events = keeper.topic.subscribe();
+            machine.set_rate(rate);
+            let mut next = 0;
+            for (size, count) in [(30_000, 1), (60_000, 1), (120_000, 1), (120_000, 4), (140_000, 1), (600_000, 5)] {
+                let before = keeper.peer.process.received_bytes();
+                device.publish(numbered(next..next + count, size)).await;
+                sleep(seconds(size as f64 * f64::from(count) / f64::from(rate) + 20.0)).await;
+                receives(&mut events, next..next + count).await;
+                next += count;
+                let percent = (keeper.peer.process.received_bytes() - before) * 100 / (size as u64 * u64::from(count));
+                assert!((100..=120).contains(&percent), "{count} of {size} bytes at {rate}, {options}: {percent} %");
+            }
+        }
     });
 }

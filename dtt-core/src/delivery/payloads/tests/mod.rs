@@ -4,23 +4,21 @@ use std::time::Duration;
 
 use self::network::Network;
 use super::{cache::CACHE_FACTOR, *};
-use crate::{
-    base::time::{sleep, sleep_until},
-    peers::FollowUp,
-    wire::v2::Part,
-};
+use crate::{base::time::sleep, peers::FollowUp, wire::v2::Part};
 
 /// One-way latency.
 const DELAY: Duration = Duration::from_millis(25);
 const MIB: usize = 1 << 20;
-const AUTHOR: PeerId = [0; 32];
+const MESSAGE: (SessionId, u64) = (SessionId { author: [0; 32], session: 1, signed: true }, 0);
 
 fn payload(length: usize) -> Bytes {
     (0..length).map(|at| (at % 251) as u8).collect::<Vec<_>>().into()
 }
 
-fn providers(neighbors: impl IntoIterator<Item = u8>) -> Providers {
-    Providers { neighbors: neighbors.into_iter().map(|peer| [peer; 32]).collect(), ..Providers::default() }
+/// Stands for the scheduler: it names these peers until no piece has come for 30 s.
+fn providers(peers: impl IntoIterator<Item = u8>) -> impl Fn(&Progress) -> Result<Vec<Provider>, Stop> {
+    let providers: Vec<_> = peers.into_iter().map(|peer| Provider { peer: [peer; 32], is_holder: peer == 0 }).collect();
+    move |progress| if progress.idle > timers::PIECE_TIMEOUT { Err(Stop::Failed) } else { Ok(providers.clone()) }
 }
 
 fn more(receiver: mpsc::UnboundedReceiver<Bytes>) -> FollowUp {
@@ -65,29 +63,24 @@ async fn liars_are_found_out_and_hold_nobody_up() {
         let (wanted, hashes) = Detached::of(&content);
         author.load(&content);
         let (member, start) = (Payloads::new(MIB), Instant::now());
-        let fetched = member.fetch(
-            AUTHOR,
-            wanted,
-            || providers(0..6),
-            |peer, wants| {
-                let (author, hashes) = (author.clone(), hashes.clone().into());
-                async move {
-                    let offers = Part::Offers((0..wanted.pieces() as u32).collect()).to_bytes();
-                    let offers = stream::iter([hashes, offers]);
-                    let wrong = Part::Piece(0, vec![7; Detached::PIECE].into()).to_bytes();
-                    Some(match peer[0] {
-                        0 => return None,
-                        1 => stream::iter([Bytes::from_static(b"no hashes")]).boxed(),
-                        // It has everything, and sends something else, or nothing.
-                        2 => offers.chain(stream::iter([wrong])).boxed(),
-                        3 => offers.chain(stream::pending()).boxed(),
-                        4 => stream::pending().boxed(),
-                        _ => author.serve(wanted, [9; 32], more(wants), |_| true).await,
-                    })
-                }
-            },
-        );
-        assert_eq!(fetched.await, Some(content));
+        let fetched = member.fetch(MESSAGE, wanted, providers(0..6), |peer, wants| {
+            let (author, hashes) = (author.clone(), hashes.clone().into());
+            async move {
+                let offers = Part::Offers((0..wanted.pieces() as u32).collect()).to_bytes();
+                let offers = stream::iter([hashes, offers]);
+                let wrong = Part::Piece(0, vec![7; Detached::PIECE].into()).to_bytes();
+                Some(match peer[0] {
+                    0 => return None,
+                    1 => stream::iter([Bytes::from_static(b"no hashes")]).boxed(),
+                    // It has everything, and sends something else, or nothing.
+                    2 => offers.chain(stream::iter([wrong])).boxed(),
+                    3 => offers.chain(stream::pending()).boxed(),
+                    4 => stream::pending().boxed(),
+                    _ => author.serve(wanted, [9; 32], more(wants), |_| true).await,
+                })
+            }
+        });
+        assert_eq!(fetched.await, Ok(content));
         assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
     }
 }
@@ -108,9 +101,8 @@ async fn requests_for_a_late_piece_back_off_and_go_only_to_members_that_offer_it
         let frames = stream::iter([Bytes::from(hashes.clone())]).chain(stream::iter(offer));
         async { Some(frames.chain(stream::pending()).boxed()) }
     };
-    assert_eq!(member.fetch(AUTHOR, wanted, || providers(0..12), request).await, None);
+    assert_eq!(member.fetch(MESSAGE, wanted, providers(0..12), request).await, Err(Stop::Failed));
     assert_eq!(*asked.lock().unpoisoned(), [(0, true), (1, true), (7, true)]);
-    assert_eq!(start.elapsed().as_secs(), 30, "a piece that is on offer is awaited for the whole timeout");
 }
 
 #[tokio::test(start_paused = true)]
@@ -130,24 +122,23 @@ async fn two_members_that_wait_for_each_other_get_the_rest_from_a_third() {
                 Some(member.serve(wanted, [9; 32], more(wants), |_| true).await)
             }
         };
-        me.fetch(AUTHOR, wanted, || providers([0, 1]), request).await
+        me.fetch(MESSAGE, wanted, providers([0, 1]), request).await
     };
     let fetched = tokio::join!(fetch(one.clone(), two.clone()), fetch(two.clone(), one.clone()));
-    assert_eq!(fetched, (Some(content.clone()), Some(content)));
+    assert_eq!(fetched, (Ok(content.clone()), Ok(content)));
     assert!(start.elapsed() < Duration::from_secs(7), "{:?}", start.elapsed());
     assert_eq!((one.fetched.get(), one.progress()), (1, (0, 0)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_nobody_has_is_given_up() {
-    let (member, start) = (Arc::new(Payloads::new(MIB)), Instant::now());
+    let member = Payloads::new(MIB);
     let wanted = Detached { root: [7; 32], length: 100_000 };
     let nobody = |_, _| async { None };
-    assert_eq!(member.fetch(AUTHOR, wanted, || providers([0]), nobody).await, None);
-    assert!(start.elapsed() < Duration::from_secs(12), "{:?}", start.elapsed());
+    assert_eq!(member.fetch(MESSAGE, wanted, providers([0]), nobody).await, Err(Stop::Failed));
     assert_eq!(
-        member.fetch(AUTHOR, Detached { length: MIB as u64 + 1, ..wanted }, || providers([0]), nobody).await,
-        None
+        member.fetch(MESSAGE, Detached { length: MIB as u64 + 1, ..wanted }, providers([0]), nobody).await,
+        Err(Stop::Failed)
     );
     let mut response = member.serve(wanted, [1; 32], stream::pending().boxed(), |_| true).await;
     assert_eq!(response.next().await, None, "it has been given up");
@@ -210,17 +201,10 @@ async fn small_payloads_fill_a_long_path_and_do_not_overrun_a_slow_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_request() {
+async fn a_holder_that_is_the_only_provider_is_asked_for_pieces_with_the_request() {
     let (author, content) = (&Payloads::new(MIB), payload(20 * Detached::PIECE));
     let wanted = author.load(&content);
-    let with = |neighbors: &[u8]| Providers {
-        author: Some(AUTHOR),
-        author_is_responsive: true,
-        ..providers(neighbors.iter().copied())
-    };
-    let suspected = Providers { author_is_responsive: false, ..with(&[0]) };
-    let left = Providers { author_left: true, ..with(&[0]) };
-    for (providers, first_wants) in [(with(&[0]), 20), (with(&[1]), 0), (with(&[0, 1]), 0), (suspected, 0), (left, 0)] {
+    for (peers, first_wants) in [(vec![0], 20), (vec![1], 0), (vec![0, 1], 0)] {
         let (member, early) = (Payloads::new(MIB), &Counter::default());
         let request = |_, mut wants: mpsc::UnboundedReceiver<Bytes>| async move {
             let first = wants.try_recv().ok().inspect(|numbers| early.add(numbers.len() as u64 / 4));
@@ -228,62 +212,22 @@ async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_reques
             let wants = stream::iter(first.map(Some)).chain(more(wants)).boxed();
             Some(author.serve(wanted, [2; 32], wants, |_| true).await)
         };
-        assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await.as_ref(), Some(&content));
-        assert_eq!(early.get(), first_wants, "{providers:?}");
+        assert_eq!(member.fetch(MESSAGE, wanted, providers(peers.clone()), request).await.as_ref(), Ok(&content));
+        assert_eq!(early.get(), first_wants, "{peers:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_do_not_wait_for_each_other_if_the_author_lacks_a_payload() {
-    let there = Providers { author: Some(AUTHOR), author_is_responsive: true, ..providers([1]) };
-    for providers in [there, Providers { is_own: true, ..providers([1]) }] {
-        let (member, begin) = (Payloads::new(MIB), Instant::now());
-        let request = |peer, _| async move {
-            Some(if peer == AUTHOR { stream::empty().boxed() } else { stream::pending().boxed() })
-        };
-        let wanted = Detached { root: [7; 32], length: 900_000 };
-        assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await, None);
-        assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_payload_that_the_only_neighbor_has_published_and_lacks_is_given_up_within_seconds() {
-    let (author, member, begin) = (&Payloads::new(MIB), Payloads::new(MIB), Instant::now());
-    let providers = || Providers { author: Some(AUTHOR), author_is_responsive: true, ..providers([0]) };
+async fn the_scheduler_learns_which_holders_have_responded_without_the_payload() {
+    let (other, member, refused) = (&Payloads::new(MIB), Payloads::new(MIB), Mutex::new(Vec::new()));
+    let plan = |progress: &Progress| {
+        refused.lock().unpoisoned().clone_from(&progress.refused);
+        providers([0, 1])(progress)
+    };
     let wanted = Detached { root: [7; 32], length: 900_000 };
-    let request = |_, wants| async move { Some(author.serve(wanted, [1; 32], more(wants), |_| true).await) };
-    assert_eq!(member.fetch(AUTHOR, wanted, providers, request).await, None);
-    assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
-}
-
-#[tokio::test(start_paused = true)]
-async fn what_an_author_that_left_has_not_handed_over_is_given_up_within_seconds() {
-    let member = Payloads::new(MIB);
-    // The author is gone. One neighbor lacks the payloads, too, and has asked this node for them.
-    for neighbors in [vec![], vec![1]] {
-        let begin = Instant::now();
-        let providers = || Providers { author_left: begin.elapsed() > DELAY, ..providers(neighbors.clone()) };
-        let waits = |_, _| async { Some(stream::pending().boxed()) };
-        let wanted = |n: u64| Detached { root: [7; 32], length: 900_000 + n };
-        let fetches = (0..30).map(|n| member.fetch(AUTHOR, wanted(n), providers, waits));
-        assert!(futures_util::future::join_all(fetches).await.iter().all(Option::is_none));
-        println!("after {:?}", begin.elapsed());
-        assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn what_only_a_killed_author_had_is_given_up_when_others_would_have_been_found() {
-    let member = Payloads::new(MIB);
-    let wanted = Detached { root: [8; 32], length: 900_000 };
-    // For so long, this node is offline. It has time to find others when it is back.
-    for (offline, from, to) in [(0, 25, 35), (60, 85, 95), (1000, 270, 310)] {
-        let begin = Instant::now();
-        let providers = || Providers { is_online: begin.elapsed().as_secs() >= offline, ..providers([]) };
-        assert_eq!(member.fetch(AUTHOR, wanted, providers, |_, _| async { None }).await, None);
-        assert!((from..to).contains(&begin.elapsed().as_secs()), "{:?}", begin.elapsed());
-    }
+    let request = |_, wants| async move { Some(other.serve(wanted, [1; 32], more(wants), |_| true).await) };
+    assert_eq!(member.fetch(MESSAGE, wanted, plan, request).await, Err(Stop::Failed));
+    assert_eq!(*refused.lock().unpoisoned(), [[0; 32]]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -298,30 +242,8 @@ async fn a_payload_that_is_announced_again_is_in_memory_once() {
     let payloads = Payloads::new(MIB);
     let content = payload(MIB);
     let wanted = payloads.load(&content);
-    let again = payloads.fetch(AUTHOR, wanted, || providers([]), |_, _| async { None }).await.unwrap();
+    let again = payloads.fetch(MESSAGE, wanted, providers([]), |_, _| async { None }).await.unwrap();
     assert_eq!(again.as_ptr(), content.as_ptr());
-}
-
-/// Guarantee 4 of delivery. The author is a neighbor, or the only neighbor lacks the payload.
-#[tokio::test(start_paused = true)]
-async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
-    for (neighbor, stall, is_responsive) in [(0, 25, true), (1, 25, true), (0, 25, false), (0, 1000, true)] {
-        let (author, member, begin) = (Arc::new(Payloads::new(MIB)), Payloads::new(MIB), Instant::now());
-        let wanted = author.load(&payload(4000));
-        let providers =
-            || Providers { author: Some(AUTHOR), author_is_responsive: is_responsive, ..providers([neighbor]) };
-        let request = |peer: PeerId, wants| {
-            let author = author.clone();
-            let response = async move {
-                sleep_until(begin + Duration::from_secs(stall)).await;
-                author.serve(wanted, [9; 32], more(wants), |_| true).await
-            };
-            async move { (peer == AUTHOR).then(|| stream::once(response).flatten().boxed()) }
-        };
-        let fetched = member.fetch(AUTHOR, wanted, providers, request).await;
-        assert_eq!(fetched.is_some(), stall == 25 && is_responsive, "{neighbor} {stall} {is_responsive}");
-        assert!(begin.elapsed() < Duration::from_secs(if is_responsive { 62 } else { 12 }));
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -339,14 +261,14 @@ async fn a_payload_from_a_log_completes_its_fetch_and_those_that_wait_for_it() {
     let no_response = |_, _| async { Some(stream::pending().boxed()) };
     let ask_first = |_, wants| async move { Some(first.serve(wanted, [2; 32], more(wants), |_| true).await) };
     let fetched = tokio::join!(
-        first.fetch(AUTHOR, wanted, || providers([2]), no_response),
-        second.fetch(AUTHOR, wanted, || providers([1]), ask_first),
+        first.fetch(MESSAGE, wanted, providers([2]), no_response),
+        second.fetch(MESSAGE, wanted, providers([1]), ask_first),
         async {
             sleep(DELAY).await;
             first.load(&content);
         }
     );
-    assert!(fetched == (Some(content.clone()), Some(content), ()));
+    assert!(fetched == (Ok(content.clone()), Ok(content), ()));
     assert_eq!(begin.elapsed(), DELAY);
 }
 
@@ -360,10 +282,10 @@ async fn concurrent_fetches_of_a_payload_share_one_download() {
             sleep(DELAY).await;
             Some(author.serve(wanted, [2; 32], more(wants), |_| true).await)
         };
-        let fetch = || member.fetch(AUTHOR, wanted, || providers([0]), request);
+        let fetch = || member.fetch(MESSAGE, wanted, providers([0]), request);
         let (first, second, third) = tokio::join!(timeout(limit, fetch()), fetch(), fetch());
         assert_eq!(first.is_ok(), limit > DELAY);
-        assert!(second.as_ref() == Some(&content) && third == second);
+        assert!(second.as_ref() == Ok(&content) && third == second);
         assert_eq!(member.fetched.get(), 1);
     }
 }

@@ -112,7 +112,7 @@ impl Network {
     pub(super) async fn fetch(&self, wanted: Detached, me: usize, from: usize, hops: u32) -> Duration {
         let start = Instant::now();
         sleep(DELAY * hops).await;
-        let neighbors = || {
+        let neighbors = {
             let others = self.neighbors[me].iter().filter(|other| **other != from);
             providers(std::iter::once(from).chain(others.copied()).map(|at| at as u8))
         };
@@ -125,7 +125,7 @@ impl Network {
                 Some(delayed(response, Some(uplink), Bytes::len))
             }
         };
-        let content = self.members[me].fetch(AUTHOR, wanted, neighbors, request).await.expect("it comes");
+        let content = self.members[me].fetch(MESSAGE, wanted, neighbors, request).await.expect("it comes");
         assert_eq!(content.len() as u64, wanted.length);
         start.elapsed()
     }

@@ -44,7 +44,16 @@ pub(super) struct Neighbor {
 impl Neighbor {
     pub(super) fn new(retained: Retained) -> Self {
         let settled = LruCache::sparse(MAX_POSITIONS);
-        Self { retained, settled, deadline: 0, active_until: 0, downloaded_at: None, downloaded: 0, reads: 0, flow: Flow::Blocking }
+        Self {
+            retained,
+            settled,
+            deadline: 0,
+            active_until: 0,
+            downloaded_at: None,
+            downloaded: 0,
+            reads: 0,
+            flow: Flow::Blocking,
+        }
     }
 
     pub(super) fn begin_reading(&mut self, now: Millis) {

@@ -23,6 +23,7 @@ use crate::{
 
 impl Replica {
     /// The keepers that are not known to be out of reach.
+    #[cfg(test)]
     pub(crate) fn keepers(&self) -> BTreeSet<PeerId> {
         let known = self.links.active_peers(Link::is_keeper).into_iter().chain(self.directory.others());
         known.filter(|peer| self.links.get(peer).is_none_or(|link| !link.is_failing())).collect()

@@ -1,5 +1,7 @@
 //! Takes in messages from gossip and from responses, and the ends of Wants.
 
+use std::time::Duration;
+
 use super::Replica;
 use crate::{
     base::{
@@ -11,7 +13,10 @@ use crate::{
     delivery::{
         replica::{
             io::{Arrival, TaskId, Urgency, Verified, WantEnd},
-            scheduler::from_unix,
+            scheduler::{
+                downloads::{Download, Progress, Provider, Stop},
+                from_unix,
+            },
             session::Slot,
         },
         timers::{self, ms},
@@ -25,6 +30,7 @@ impl Replica {
         let &Verified { id, number, ref message, payload, .. } = verified;
         let now = self.now;
         if id == self.index.own || !self.takes_messages() {
+            self.index.vacate(&id, number);
             return false;
         }
         self.load();
@@ -35,7 +41,10 @@ impl Replica {
         let published = match arrival {
             Arrival::Gossip => self.admit_gossip(verified),
             Arrival::Response(task) => self.admit_response(verified, task),
-            Arrival::Payload => Some(now),
+            Arrival::Payload => {
+                self.scheduler.note_downloaded(now, &id);
+                Some(now)
+            }
         };
         let Some(published) = published else { return false };
         if self.index.store.log.as_ref().is_some_and(|log| log.is_failing() && !log.has_capacity()) {
@@ -119,7 +128,26 @@ impl Replica {
         self.index.sessions.get(id).is_some_and(|session| number < session.replay_end(&self.index.window))
     }
 
-    /// No member has sent a payload. The fetch has asked `source` and all members without a log.
+    /// Bytes of a pushed payload came so long ago. On a slow link its Have overtakes it, and must cause no request.
+    pub(crate) fn note_arriving(&mut self, id: &SessionId, age: Duration) {
+        if let Some(session) = self.index.sessions.get_mut(id) {
+            session.gossiped_at = session.gossiped_at.max(Some(self.now - ms(age)));
+        }
+    }
+
+    pub(crate) fn plan_download(&mut self, download: &Download, progress: &Progress) -> Result<Vec<Provider>, Stop> {
+        // The plan may open links.
+        self.run_by(self.now + ms(timers::TICK));
+        let isolated_since = self.isolated_since;
+        self.scheduler_run().plan_download(download, progress, isolated_since)
+    }
+
+    /// The message is requested again when it has room.
+    pub(crate) fn payload_postponed(&mut self, id: SessionId, number: u64) {
+        self.index.vacate(&id, number);
+    }
+
+    /// No member has sent a payload. A keeper other than `source` may still send it in response to a Want.
     pub(crate) fn payload_failed(&mut self, id: SessionId, number: u64, source: PeerId) {
         probe::reached("payload_failed");
         self.index.vacate(&id, number);

@@ -1,0 +1,102 @@
+//! The scheduler: whom it asks for a payload, and when it ends the download.
+
+use std::time::Duration;
+
+use super::{fixtures::*, node::*};
+use crate::{
+    delivery::replica::{Arrival, Download, Progress, Stop, Verified},
+    wire::v2::{Detached, replication::Have},
+};
+
+/// Neighbor 1 has forwarded the envelope of a message of member 2.
+fn begin(node: &mut Node, number: u64) -> Download {
+    let id = session(2);
+    let payload = Some(Detached { root: [0; 32], length: 9 });
+    node.receive(&Verified { payload, ..node.verified(id, number) }, Arrival::Gossip);
+    Download { id, number, source: peer(1), has_author_left: false, is_online: true }
+}
+
+fn has_dropped() -> Have {
+    Have { settled: 1, ..claim(session(2), 1, 0) }
+}
+
+/// The last second at which a download without any piece goes on. `None` if it outlasts 400 s.
+fn patience(node: &mut Node, download: &Download, mut progress: Progress) -> Option<i64> {
+    (0..400).find_map(|second| {
+        progress.idle = Duration::from_secs(second as u64);
+        let plan = node.until(second * 1000).input(|replica| replica.plan_download(download, &progress));
+        (plan == Err(Stop::Failed)).then_some(second - 1)
+    })
+}
+
+#[test]
+fn holders_and_neighbors_that_may_be_downloading_are_asked_and_distant_ones_after_a_second() {
+    let mut node = Node::plain();
+    let download = begin(&mut node, 0);
+    let held = offer(download.id, 1, 0);
+    node.meet(3, PLAIN).have(3, held.clone()).meet(4, PLAIN).have(4, has_dropped()).meet(5, PLAIN);
+    let plan = |node: &mut Node, idle| {
+        let progress = Progress { idle: Duration::from_millis(idle), ..Progress::default() };
+        let providers = node.input(|replica| replica.plan_download(&download, &progress)).unwrap();
+        [1, 2, 3, 4, 5].map(|name| providers.iter().find(|it| it.peer == peer(name)).map(|it| it.is_holder))
+    };
+    assert_eq!(plan(&mut node, 1001), [Some(false), None, Some(true), None, Some(false)]);
+    node.until(200).hello(2, PLAIN).have(2, held).synced(2);
+    assert_eq!([1000, 1001].map(|idle| plan(&mut node, idle)[1]), [None, Some(true)]);
+}
+
+#[test]
+fn a_download_waits_30_s_for_a_neighbor_that_may_send_a_piece_and_otherwise_as_long_as_a_gap() {
+    let held = Have { settled: 1, ..offer(session(2), 1, 0) };
+    let downloading = Have { settled: 0, ..has_dropped() };
+    for (have, has_author_left, progress, seconds) in [
+        (held.clone(), true, Progress::default(), 30),
+        (held, false, Progress { refused: vec![peer(1)], ..Progress::default() }, 5),
+        (downloading.clone(), false, Progress::default(), 30),
+        (downloading, true, Progress::default(), 5),
+        (has_dropped(), false, Progress::default(), 5),
+        (has_dropped(), true, Progress { is_offered: true, ..Progress::default() }, 30),
+    ] {
+        let mut node = Node::plain();
+        let download = Download { has_author_left, ..begin(&mut node, 0) };
+        assert_eq!(patience(node.have(1, have), &download, progress), Some(seconds));
+    }
+}
+
+#[test]
+fn a_connected_author_is_waited_for_unless_it_lacks_the_payload() {
+    for (refused, seconds) in [(vec![], None), (vec![peer(2)], Some(5))] {
+        let mut node = Node::plain();
+        let download = begin(node.meet(2, PLAIN), 0);
+        assert_eq!(patience(&mut node, &download, Progress { refused, ..Progress::default() }), seconds);
+    }
+}
+
+#[test]
+fn an_isolated_node_waits_30_s_or_five_minutes_if_it_may_be_offline() {
+    for (is_online, has_author_left, seconds) in [(true, false, 30), (false, false, 299), (false, true, 5)] {
+        let mut node = Node::plain();
+        let download = Download { is_online, has_author_left, ..begin(&mut node, 0) };
+        assert_eq!(patience(node.set_neighbor(1, false), &download, Progress::default()), Some(seconds));
+    }
+}
+
+#[test]
+fn queued_downloads_time_out_with_the_first_and_a_new_message_has_its_own_time() {
+    let mut node = Node::plain();
+    let [first, queued] = [0, 1].map(|number| begin(&mut node, number));
+    assert_eq!(patience(&mut node, &first, Progress::default()), Some(30));
+    let new = begin(&mut node, 2);
+    let stops = [queued, new].map(|it| node.input(|replica| replica.plan_download(&it, &Progress::default())).err());
+    assert_eq!(stops, [Some(Stop::Failed), None]);
+}
+
+#[test]
+fn a_message_is_not_requested_until_2_s_after_its_last_bytes_have_come() {
+    let (mut node, id) = (Node::plain(), session(2));
+    node.have(1, offer(id, 1, 0));
+    for second in 0..=5 {
+        node.until(second * 1000).input(|replica| replica.note_arriving(&id, Duration::ZERO));
+    }
+    assert_eq!(node.until(8000).trace_of(&["want"]), "7000 want 1: 0..1");
+}
