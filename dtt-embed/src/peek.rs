@@ -65,7 +65,7 @@ pub async fn peek(
         Place::Id(..) => false,
     };
     if is_private && !is_member {
-        return Err(argument("secret", "a private topic cannot be found without it"));
+        return Err(argument("secret", "a version 2 topic cannot be found without it"));
     }
     let (keys, dht, mut slots) = (Keys::of(place, is_private, rotation).await?, Dht::new(&dht), Vec::new());
     for (slot, unix_seconds) in keys.slots(minutes) {

@@ -504,7 +504,7 @@ def test_peek_and_join_peers_name_a_bad_argument(testnet: dtt.Testnet) -> None:
         for minute in (-1, 2**64):
             with pytest.raises(ValueError, match="minutes: "):
                 await dtt.peek("x", minutes=[minute])
-        with pytest.raises(ValueError, match="secret: a private topic cannot be found without it"):
+        with pytest.raises(ValueError, match="secret: a version 2 topic cannot be found without it"):
             await dtt.peek("x", protocol="v2")
         with pytest.raises(ValueError, match='protocol: "v3" is given'):
             await dtt.peek("x", protocol="v3")  # type: ignore[arg-type]
