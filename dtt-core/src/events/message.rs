@@ -30,7 +30,7 @@ pub struct Message {
     /// A message that was reported as missed comes late only from a log. So does the repair of a damaged entry.
     pub late: bool,
     /// Its position in the topic's log. A program that saves it can resume after this message on restart. Only
-    /// [`crate::Topic::subscribe_after`] sets it.
+    /// queues that read the log, such as [`crate::Topic::subscribe_after`], set it.
     pub cursor: Option<u64>,
     /// The message as it was on the wire, for the log. Empty on a topic of version 1.
     pub(crate) envelope: Bytes,

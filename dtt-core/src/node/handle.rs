@@ -94,7 +94,7 @@ struct Inner {
     addresses: Addresses,
     token: CancellationToken,
     topics: tokio::sync::Mutex<HashMap<TopicId, Vec<WeakTopic>>>,
-    /// The last session of this node in each private topic: a clock that goes backwards must not give it again.
+    /// The last session of this node in each version 2 topic: a clock that goes backwards must not give it again.
     sessions: Mutex<LruCache<TopicId, u64>>,
     /// What the node remembers between its runs, if it has a folder.
     state: Option<State>,
@@ -124,7 +124,7 @@ impl Node {
         Box::pin(Self::spawn_with_clock(config, unix_seconds)).await
     }
 
-    /// `unix_seconds`: the clock by which the streams of private topics prove membership.
+    /// `unix_seconds`: the clock by which the streams of version 2 topics prove membership.
     pub(super) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
         config.validate()?;
         platform::check_node(&config)?;

@@ -1,4 +1,4 @@
-//! Which members of a private topic may forward for this node, and through which one others are reached.
+//! Which members of a version 2 topic may forward for this node, and through which one others are reached.
 
 use std::{num::NonZeroUsize, sync::Mutex};
 

@@ -1,4 +1,4 @@
-//! Stream authentication: the header of a private topic's stream identifies the topic to members only, and proves membership.
+//! Stream authentication: the header of a version 2 topic's stream identifies the topic to members only, and proves membership.
 //!
 //! A stream of version 1 begins with the topic's id. A stream of version 2 begins with 32 bytes that are a keyed hash of
 //! the connection's exported secret ([`PeriodKeys::stream_proof`]). Only a member knows the key, which changes with each
@@ -44,7 +44,7 @@ pub(crate) fn is_over(period: Period, unix_seconds: u64) -> bool {
 /// The first 32 bytes of a stream.
 pub(crate) type Header = [u8; 32];
 
-/// The stream authenticator of one private topic: it creates and verifies headers. Cheap to clone.
+/// The stream authenticator of one version 2 topic: it creates and verifies headers. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamAuth(Arc<Inner>);
 
@@ -189,7 +189,7 @@ pub(crate) struct Proven {
     pub(crate) period: Period,
 }
 
-/// The private topics of the node, as the peer of one connection proves that it knows them. Cheap to clone.
+/// The version 2 topics of the node, as the peer of one connection proves that it knows them. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Proofs {
     /// `None` if the connection is gone.

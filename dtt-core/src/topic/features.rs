@@ -13,7 +13,7 @@ use crate::{
     wire::v2::TopicKeys,
 };
 
-/// The features of a private topic. Each owns its state.
+/// The features of a version 2 topic. Each owns its state.
 #[derive(Debug)]
 pub(crate) struct Features {
     pub(super) keys: TopicKeys,

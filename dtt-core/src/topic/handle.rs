@@ -81,7 +81,7 @@ impl Topic {
         Self { inner, first: Arc::new(Mutex::new(Some(first))) }
     }
 
-    /// The topic's id. On a private topic it follows from the secret, and nobody can get in with it.
+    /// The topic's id. In protocol version 2 it derives from the secret, but does not suffice to join.
     pub fn id(&self) -> &TopicId {
         self.context().keys.topic_id()
     }

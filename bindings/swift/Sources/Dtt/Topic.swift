@@ -344,7 +344,7 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.invitations(cancel: $0) }
     }
 
-    /// Makes the invitation with this `handle` of ``OpenInvitation`` worthless. Fails if it has been used.
+    /// Revokes the invitation with this `handle` of ``OpenInvitation``. Fails if it has been used.
     public func cancelInvitation(handle: String) async throws {
         try await native { [raw] in try await raw.cancelInvitationByHandle(digits: handle, cancel: $0) }
     }

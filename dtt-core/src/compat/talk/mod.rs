@@ -1,5 +1,5 @@
-//! A state machine that orders and repairs a private topic's messages. **Nodes do not run it.** It remains for programs that use it
-//! directly.
+//! A state machine that orders and repairs messages of protocol version 2. **Nodes do not run it.** It remains for programs that use
+//! it directly.
 //!
 //! Gossip delivers most messages, most of the time, in any order. This machine delivers each message at most once, and the
 //! messages of one author in their order. It notices what is missing, asks other members for it, and tells the program

@@ -73,7 +73,7 @@ impl Handlers {
     }
 }
 
-/// What the node needs to serve the members of a private topic. Cheap to clone.
+/// What the node needs to serve the members of a version 2 topic. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct PrivateTopic {
     pub(crate) auth: StreamAuth,

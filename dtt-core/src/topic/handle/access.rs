@@ -40,7 +40,7 @@ impl Topic {
         self.managed()?.invitations().await
     }
 
-    /// Makes an invitation worthless. Fails if it has been used.
+    /// Revokes an invitation. Fails if it has been used.
     pub async fn cancel_invitation(&self, invitation: &Ticket) -> Result<()> {
         self.command(Command::Cancel { token: *invitation.token()? }).await
     }
@@ -53,6 +53,8 @@ impl Topic {
     }
 
     /// Admits up to 256 keys, which then join by the topic's ticket, or raises their role. It changes all or none.
+    ///
+    /// A topic admits 1,024 keys in its whole life, counting removed ones.
     pub async fn grant(&self, keys: &[EndpointId], role: Role) -> Result<()> {
         self.command(Command::Grant { keys: checked_keys(keys)?, role }).await
     }
@@ -62,7 +64,7 @@ impl Topic {
         self.command(Command::GrantNamed { keys: checked_keys(keys)?, role, name: checked_name(name)? }).await
     }
 
-    /// Removes a key for good. Nothing that this node publishes afterward reaches it.
+    /// Removes a key permanently. Nothing that this node publishes afterward reaches it.
     ///
     /// Its messages in the owner's log stay valid. After the call has returned, the owner adds those that reachable keepers hold.
     ///

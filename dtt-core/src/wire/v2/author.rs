@@ -11,7 +11,7 @@ use crate::wire::TopicId;
 /// A *session* is the time between joining a topic and leaving it. Its number is the unix time in milliseconds at which
 /// it began, or one more than the author's last session if that is larger. Within it, messages to the whole swarm are
 /// numbered 0, 1, 2 and so on, and so are messages to neighbors only. So receivers can tell a replay, and they notice if a
-/// message is missing ([`crate::talk`]).
+/// message is missing.
 pub struct Author {
     topic: TopicId,
     key: SigningKey,

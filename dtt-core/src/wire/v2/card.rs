@@ -1,4 +1,4 @@
-//! What a member of a private topic says of itself.
+//! The presence record: what a member says of itself.
 
 use bytes::Bytes;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};

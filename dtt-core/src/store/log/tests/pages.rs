@@ -50,7 +50,7 @@ async fn a_wrong_bit_in_any_of_redbs_own_pages_costs_no_message_and_the_original
     }
 }
 
-/// Seed 9731587. The fifth byte of the list says where the first name ends. A wrong bit there hides both the metadata and the entries.
+/// The fifth byte of the list says where the first name ends. A wrong bit there hides both the metadata and the entries.
 #[tokio::test(start_paused = true)]
 async fn a_log_with_a_wrong_bit_in_its_list_of_tables_is_refused_and_left_as_it_is() {
     let folder = Folder::new("list-of-tables");
