@@ -1,10 +1,13 @@
-//! From when on the limits of a log allow it to trim a message. All quotations are from guarantees.md.
+//! From when on the limits of a log allow it to trim a message. Quotations are from guarantees.md, unless they name a page.
 
 use std::time::Duration;
 
 use dtt_core::MessageId;
 
-use super::model::{Model, OVERHEAD, Times};
+use super::{
+    exemptions::IDLE_TIMEOUT,
+    model::{Model, OVERHEAD, Times},
+};
 use crate::{scenario::Step, trace::Seen};
 
 /// "Trimming aims for 95% of that size": it frees one part in this many.
@@ -32,7 +35,7 @@ impl Model<'_> {
         for (id, published) in &self.trace.published {
             // `log.keep` "counts from when this node stored the message".
             let expired = log.keep.map(|keep| published.began + keep);
-            let displaced = log.size.and_then(|size| self.displaced_at(id, &entries, size));
+            let displaced = log.size.and_then(|size| self.displaced_at(member, id, &entries, size));
             let earliest = expired.into_iter().chain(displaced).min();
             times.extend(earliest.map(|at| (*id, at)));
         }
@@ -69,10 +72,10 @@ impl Model<'_> {
     }
 
     /// "The log never trims newer messages to make room for old messages", so older ones count only as far as they are spared.
-    fn displaced_at(&self, id: &MessageId, entries: &[Entry], size: usize) -> Option<Duration> {
+    fn displaced_at(&self, member: usize, id: &MessageId, entries: &[Entry], size: usize) -> Option<Duration> {
         let (mut older, mut newer) = (0, 0);
         for entry in entries {
-            if entry.id.is_some_and(|other| self.is_older(&other, id)) {
+            if entry.id.is_some_and(|other| self.is_older(member, &other, id)) {
                 older += entry.bytes;
             } else {
                 newer += entry.bytes;
@@ -86,11 +89,19 @@ impl Model<'_> {
     }
 
     /// "Messages published offline with a clock that is behind look older, so a full log trims them first."
-    fn is_older(&self, one: &MessageId, other: &MessageId) -> bool {
+    fn is_older(&self, member: usize, one: &MessageId, other: &MessageId) -> bool {
         if (one.author, one.session) == (other.author, other.session) {
             return one.number < other.number;
         }
-        let published = &self.trace.published;
-        self.are_clocks_right() && published[one].at + SIMULTANEOUS < published[other].began
+        self.are_clocks_right() && self.latest_date(member, one) + SIMULTANEOUS < self.trace.published[other].began
+    }
+
+    /// replication.md: "Latency and the merging of marks can make a message look younger". A partition that begins while a message is on
+    /// its way adds to that latency, for as long as a connection outlasts it.
+    fn latest_date(&self, member: usize, id: &MessageId) -> Duration {
+        let sent = self.trace.published[id].at;
+        let is_held_up =
+            |arrival: &Duration| *arrival < sent + IDLE_TIMEOUT && self.trace.was_cut(sent..sent + SIMULTANEOUS);
+        self.stored[member].get(id).copied().filter(is_held_up).unwrap_or(sent)
     }
 }
