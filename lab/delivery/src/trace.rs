@@ -264,6 +264,8 @@ pub(crate) struct Process {
     pub(crate) first_neighbor: Option<EndpointId>,
     /// The processes whose addresses its program has named.
     pub(crate) named: Vec<usize>,
+    /// The other members of its ticket or, without any, those of its first call of `join_peers`.
+    pub(crate) first_contacts: Vec<EndpointId>,
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
     pub(crate) cursor: Vec<(Duration, Seen)>,
@@ -276,7 +278,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Whether it reads messages, and watches values. Jobs and extensions do neither.
+    /// Whether it reads messages, and watches all values. Leaves and extensions do neither.
     pub(crate) fn subscribes(&self) -> bool {
         self.reads_live || self.reads_log
     }
@@ -343,6 +345,15 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
+    pub(crate) fn are_connected(&self, one: usize, other: usize) -> bool {
+        self.components.contains_key(&one) && self.components.get(&one) == self.components.get(&other)
+    }
+
+    pub(crate) fn neighbors_of(&self, process: usize) -> impl Iterator<Item = usize> {
+        let pairs = self.neighbors.iter().filter(move |(one, other)| *one == process || *other == process);
+        pairs.map(move |(one, other)| if *one == process { *other } else { *one })
+    }
+
     pub(crate) fn are_neighbors(&self, one: usize, other: usize) -> bool {
         self.neighbors.contains(&(one.min(other), one.max(other)))
     }
@@ -361,9 +372,7 @@ impl Trace {
 
     /// Whether two processes ran without a fault and were connected during all of this time.
     pub(crate) fn were_connected(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
-        self.during(time).iter().all(|Sample { components, .. }| {
-            components.contains_key(&one) && components.get(&one) == components.get(&other)
-        })
+        self.during(time).iter().all(|sample| sample.are_connected(one, other))
     }
 
     pub(crate) fn were_neighbors(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
@@ -429,8 +438,10 @@ impl Trace {
 impl Trace {
     /// Prints the scenario and all events, in the order of their times.
     pub(crate) fn print(&self, scenario: &Scenario) {
-        let Scenario { delay, nats, limits, slow_link, .. } = scenario;
-        println!("delay {delay:?}, NATs {nats:?}, limits {limits:?}, slow link {slow_link:?}");
+        let Scenario { delay, nats, limits, slow_link, ticket_members, .. } = scenario;
+        println!(
+            "delay {delay:?}, NATs {nats:?}, limits {limits:?}, slow link {slow_link:?}, ticket {ticket_members:?}"
+        );
         scenario.members.iter().enumerate().for_each(|(number, member)| println!("member {number}: {member:?}"));
         let mut at = Duration::ZERO;
         let mut lines: Vec<(Duration, String)> = Vec::new();

@@ -13,6 +13,19 @@ const OVERHEAD: usize = 256;
 /// The keys that a slow watch selects begin with it.
 pub(crate) const SLOW_PREFIX: &str = "slow/";
 
+/// concepts/values.md: "`+` stands for exactly one level, and a final `#` stands for zero or more levels".
+pub(crate) fn is_match(filter: &str, key: &str) -> bool {
+    let mut levels = key.split('/');
+    for wanted in filter.split('/') {
+        match levels.next() {
+            _ if wanted == "#" => return true,
+            Some(level) if wanted == "+" || wanted == level => {}
+            _ => return false,
+        }
+    }
+    levels.next().is_none()
+}
+
 /// Names one write, since no author writes the same content to a key twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stamp {
@@ -38,7 +51,7 @@ impl Stamp {
     }
 }
 
-/// A whole table, as the public API shows it.
+/// A table, as the public API shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Snapshot {
     pub(crate) values: Vec<Stamp>,
@@ -46,12 +59,14 @@ pub(crate) struct Snapshot {
     pub(crate) deleted: Vec<&'static str>,
     /// The statistic `value_bytes`.
     pub(crate) bytes: usize,
+    /// Whether `values.keys` may hide values that `bytes` counts. Any key without a value may then be deleted.
+    pub(crate) is_partial: bool,
 }
 
 impl Snapshot {
     /// If no set of deleted keys explains `bytes`, the result is not consistent.
     pub(crate) fn new(values: Vec<Stamp>, bytes: usize) -> Self {
-        let mut table = Self { values, deleted: Vec::new(), bytes };
+        let mut table = Self { values, deleted: Vec::new(), bytes, is_partial: false };
         let absent = Vec::from_iter(KEYS.into_iter().filter(|key| table.value(key).is_none()));
         for set in (0..1 << absent.len()).rev() {
             table.deleted = (0..absent.len()).filter(|at| set >> at & 1 == 1).map(|at| absent[at]).collect();
@@ -62,8 +77,13 @@ impl Snapshot {
         table
     }
 
+    pub(crate) fn partial(values: Vec<Stamp>, bytes: usize) -> Self {
+        Self { values, deleted: Vec::new(), bytes, is_partial: true }
+    }
+
     pub(crate) fn is_consistent(&self) -> bool {
-        KEYS.iter().map(|key| self.size_of(key)).sum::<usize>() == self.bytes
+        let shown: usize = KEYS.iter().map(|key| self.size_of(key)).sum();
+        shown == self.bytes || self.is_partial && shown < self.bytes
     }
 
     pub(crate) fn value(&self, key: &str) -> Option<&Stamp> {
@@ -72,6 +92,10 @@ impl Snapshot {
 
     pub(crate) fn is_deleted(&self, key: &str) -> bool {
         self.deleted.contains(&key)
+    }
+
+    pub(crate) fn may_hide(&self, key: &str) -> bool {
+        self.is_partial && self.value(key).is_none()
     }
 
     /// The bytes that a key takes.

@@ -105,6 +105,9 @@ pin! {
     the_guarantees_hold_under_the_rare_workloads: [7286, 11344, 872, 5670, 2204],
         "PassingLogs ManyTopics Flood Sensors Hours";
 
+    a_fleet_without_a_dht_heals_after_power_cuts: [4231],
+        "Fleets contact_dialed";
+
     damage_excuses_only_what_was_written_before: [6164],
         "FlippedBit",
         DamagedLogSkipsFlush => "is confirmed, and 0 connected keepers";

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     program::STATE_DIR,
+    redials::KEEPERS,
     scenario::{Feature, Step},
     trace::{Harm, Incident, Sample, Seen},
     values::{Occasion, Stamp},
@@ -25,8 +26,7 @@ const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 const AGE_TOLERANCE: Duration = Duration::from_secs(60);
 /// guarantees.md: "A keeper that is no neighbor counts as connected for 1 s after it answers the call."
 const ANSWER_LIFETIME: Duration = Duration::from_secs(1);
-/// Entries of the directory, and how many of them may be alive before an unlisted keeper stays unlisted.
-const KEEPERS: usize = 8;
+/// How many entries of the directory may be alive before an unlisted keeper stays unlisted.
 const FEW_KEEPERS: usize = 4;
 
 impl Model<'_> {
@@ -414,9 +414,14 @@ impl<'a> Model<'a> {
         is_removed && stamp.content.is_none() && self.may_go_back(&stamp.key, at)
     }
 
-    /// "A node with `delivery.publish_only` fetches only the keys that it writes".
+    /// "A leaf fetches only the keys that it writes".
     pub(super) fn has_whole_table(&self, process: usize) -> bool {
         !self.member(process).only_publishes
+    }
+
+    /// With `values.keys`: "Such a partial table is no evidence of having caught up."
+    pub(super) fn is_source_of_values(&self, process: usize) -> bool {
+        !self.member(process).has_filters()
     }
 
     /// `values` "keeps waiting if the only keeper leaves before sending its table".

@@ -137,7 +137,7 @@ fn missing_list(model: &Model<'_>, process: usize) -> Option<String> {
 
 fn false_alarm(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
-    let may_be_torn = model.scenario.has(Feature::PowerLoss) || model.scenario.has(Feature::PowerCut);
+    let may_be_torn = [Feature::PowerLoss, Feature::PowerCut, Feature::Fleets].iter().any(|it| model.scenario.has(*it));
     let is_false = own.damage_at_start > 0 && model.is_intact(own.member) && !may_be_torn;
     is_false.then(|| "files: stored_damaged rises, and nothing is damaged".to_owned())
 }

@@ -6,6 +6,7 @@ mod cost;
 mod exemptions;
 mod files;
 mod invariance;
+mod leaves;
 mod model;
 mod order;
 mod progress;
@@ -42,6 +43,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     violations.extend(files::check(model));
     violations.extend(admission::check(model));
     violations.extend(removal::check(model));
+    violations.extend(leaves::check(model));
     violations.extend(cost::check(model));
     violations.extend(service::check(model));
     violations.extend(values::check(model));

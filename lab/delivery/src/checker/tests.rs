@@ -7,6 +7,7 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey, Ticket}
 use crate::{
     disks::{Audit, Contents, Table},
     machine::{Contact, Failure},
+    redials::Redials,
     scenario::{Conduct, Invitation, Log, Member, Scenario, Step},
     trace::{
         Answers, Harm, Incident, List, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen,
@@ -728,4 +729,71 @@ fn a_log_may_deliver_an_old_message_whose_age_is_from_a_reopened_log() {
     };
     assert!(is_too_old(Vec::new()));
     assert!(!is_too_old(vec![message(0)]));
+}
+
+/// A leaf and two keepers that run for 1,000 s. `links` has the neighbors in each second. The last process starts at `start`.
+fn fleet(start: u64, links: impl Fn(u64) -> Vec<(usize, usize)>) -> Run {
+    let keeper = Member { log: Some(Log::default()), ..Member::default() };
+    let members = vec![Member { only_publishes: true, ..Member::default() }, keeper.clone(), keeper];
+    let process = |member| Process { member, id: Some(key(member)), ..Process::default() };
+    let processes = vec![process(0), process(1), Process { started: seconds(start), ..process(2) }];
+    let sample = |at| {
+        let running = if at < start { 0..2 } else { 0..3 };
+        let mut sample =
+            Sample { at: seconds(at), components: running.map(|it| (it, it)).collect(), ..Sample::default() };
+        for (one, other) in links(at) {
+            sample.neighbors.insert((one, other));
+            sample.components.insert(other, sample.components[&one]);
+        }
+        sample
+    };
+    let trace =
+        Trace { processes, samples: (0..=1000).map(sample).collect(), settled: seconds(1000), ..Trace::default() };
+    Run(Scenario { members, ..Scenario::default() }, trace)
+}
+
+fn breaks_rule_of_leaves(run: Run) -> bool {
+    run.violated().iter().any(|kind| kind == "leaves")
+}
+
+#[test]
+fn a_leaf_has_90_seconds_to_reach_a_keeper_of_its_ticket() {
+    let unnamed = |returns, hosts| fleet(returns, |at| if at < hosts { vec![] } else { vec![(0, 2)] });
+    let named = |returns, hosts| unnamed(returns, hosts).with(|trace| trace.processes[0].first_contacts = vec![key(2)]);
+    assert!(!breaks_rule_of_leaves(named(600, 690)));
+    assert!(breaks_rule_of_leaves(named(600, 692)));
+    assert!(!breaks_rule_of_leaves(unnamed(600, 692)));
+    assert!(!breaks_rule_of_leaves(named(700, 900)));
+}
+
+#[test]
+fn a_leaf_has_to_move_to_a_keeper_of_its_directory() {
+    let moving = |hosted: u64| {
+        let links = |at| match at {
+            ..50 => vec![(0, 1), (1, 2)],
+            _ if at < hosted => vec![],
+            _ => vec![(0, 2)],
+        };
+        fleet(0, links).with(|trace| trace.processes[1].killed = Some(seconds(49)))
+    };
+    assert!(!breaks_rule_of_leaves(moving(140)));
+    assert!(breaks_rule_of_leaves(moving(142)));
+}
+
+#[test]
+fn a_settled_leaf_has_a_further_host_only_if_that_has_no_other_neighbor() {
+    assert!(!breaks_rule_of_leaves(fleet(0, |_| vec![(0, 1), (1, 2)])));
+    assert!(!breaks_rule_of_leaves(fleet(0, |_| vec![(0, 1), (0, 2)])));
+    assert!(breaks_rule_of_leaves(fleet(0, |_| vec![(0, 1), (0, 2), (1, 2)])));
+}
+
+#[test]
+fn a_keeper_beside_a_leaf_has_to_redial_the_other_one_for_15_minutes() {
+    let due = |split: u64| {
+        let Run(scenario, trace) = &fleet(0, |at| if at < split { vec![(0, 1), (1, 2)] } else { vec![(0, 1)] });
+        Redials { scenario, trace }.across_split()
+    };
+    assert_eq!(due(900), Some((1, 2)));
+    assert_eq!(due(50), None);
+    assert_eq!(due(0), None);
 }

@@ -203,7 +203,7 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
         })
     };
     let lacks = |id: &MessageId| match model.member(*process).log {
-        Some(_) => should_have_stored(model, *process, id, time.end),
+        Some(_) => model.member(*process).gets_messages() && should_have_stored(model, *process, id, time.end),
         None => {
             own.reads_live
                 && model.owed_live_since(*process, id).is_some_and(|since| since <= time.end)

@@ -12,8 +12,8 @@ use std::{
 };
 
 use dtt_core::{
-    DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId, Node, Role,
-    SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig, ValuesConfig,
+    DeliveryConfig, EndpointAddr, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId,
+    Node, Role, SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig, ValuesConfig,
 };
 use futures_util::{
     FutureExt,
@@ -68,7 +68,7 @@ pub(crate) enum Command {
     Resume,
     Halt(Vec<Arc<Process>>),
     Close,
-    Join(dtt_core::EndpointAddr),
+    Join(EndpointAddr),
     /// Reads the whole log, and asks who holds these messages.
     Answer(Vec<MessageId>),
 }
@@ -164,13 +164,15 @@ impl Program {
         let delivery = if self.member.wants_history { delivery.history(WHOLE_HISTORY) } else { delivery };
         let default = LogConfig::default();
         let stored = LogConfig::builder()
+            .outbox(self.member.is_outbox)
             .path(log.map(|_| self.log_path.clone()))
             .size(log.and_then(|log| log.size).unwrap_or(default.size()))
             .keep(log.and_then(|log| log.keep).unwrap_or(default.keep()));
         let has_small_queue = log.is_some_and(|log| log.small_queue);
         let values_size = self.member.values_size.unwrap_or(ValuesConfig::default().size());
+        let filters: Vec<String> = self.member.value_filters.iter().map(ToString::to_string).collect();
         TopicConfig::builder()
-            .values(ValuesConfig::builder().size(values_size).build())
+            .values(ValuesConfig::builder().size(values_size).keys(filters).build())
             .event_capacity(if has_small_queue { 2 } else { TopicConfig::default().event_capacity() })
             .unsigned_messages(self.is_unsigned())
             .delivery(delivery.build())
@@ -307,13 +309,22 @@ impl Program {
                     node.close().await;
                     return lock(&self.trace).processes[self.process].closed = Some(self.start.elapsed());
                 }
-                Command::Join(peer) => drop(topic.join_peers([peer]).await),
+                Command::Join(peer) => self.join_peer(topic, peer).await,
                 Command::Answer(messages) => {
                     let answers = self.answer(topic, messages).await;
                     lock(&self.trace).processes[self.process].last = Some(answers);
                 }
             }
             lock(&self.trace).processes[self.process].pending -= 1;
+        }
+    }
+
+    async fn join_peer(&self, topic: &Topic, peer: EndpointAddr) {
+        let id = peer.id;
+        let result = topic.join_peers([peer]).await;
+        let contacts = &mut lock(&self.trace).processes[self.process].first_contacts;
+        if result.is_ok() && contacts.is_empty() {
+            contacts.push(id);
         }
     }
 

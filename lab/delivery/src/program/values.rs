@@ -11,11 +11,13 @@ use crate::{
     machine::lock,
     scenario::WritePlan,
     trace::{OperationKind, Outcome},
-    values::{Change, KEYS, Occasion, Reading, SLOW_PREFIX, Snapshot, Stamp, Write},
+    values::{Change, KEYS, Occasion, Reading, SLOW_PREFIX, Snapshot, Stamp, Write, is_match},
 };
 
 /// What a slow watch takes for each value, until the faults end.
 const SLOW_WATCHING: Duration = Duration::from_secs(4);
+/// No program follows or writes them.
+const UNUSED_KEYS: &str = "unused/#";
 
 impl Program {
     pub(super) fn note_table(&self, topic: &Topic, occasion: Occasion) {
@@ -45,22 +47,40 @@ impl Program {
                 .errors
                 .push(format!("values: get and values differ in {key} in process {}", self.process));
         }
-        let table = Snapshot::new(values.values().map(Stamp::of).collect(), topic.stats().value_bytes as usize);
+        let stamps = values.values().map(Stamp::of).collect();
+        let bytes = topic.stats().value_bytes as usize;
+        let table =
+            if self.member.has_filters() { Snapshot::partial(stamps, bytes) } else { Snapshot::new(stamps, bytes) };
         let reading = Reading { process: self.process, at: self.start.elapsed(), occasion, table };
         lock(&self.trace).values.readings.push(reading);
     }
 
     pub(super) async fn watch(&self, topic: &Topic, is_slow: bool) {
-        if !self.uses_values || !lock(&self.trace).processes[self.process].subscribes() {
+        let watches = self.member.has_filters() || lock(&self.trace).processes[self.process].subscribes();
+        if !self.uses_values || !watches {
             return;
         }
-        let Ok(watch) = topic.watch(&format!("{}#", if is_slow { SLOW_PREFIX } else { "" })) else { return };
+        let filter = format!("{}#", if is_slow { SLOW_PREFIX } else { "" });
+        if self.member.has_filters() && !KEYS.iter().any(|key| is_match(&filter, key) && self.member.selects(key)) {
+            return self.expect_refusal(topic).await;
+        }
+        let Ok(watch) = topic.watch(&filter) else { return };
         while let Some(value) = watch.next().await {
             let change = Change { process: self.process, is_slow, at: self.start.elapsed(), stamp: Stamp::of(&value) };
             lock(&self.trace).values.changes.push(change);
             if is_slow && !lock(&self.trace).is_healed {
                 sleep(SLOW_WATCHING).await;
             }
+        }
+    }
+
+    /// A filter that can match nothing of `values.keys` is an error.
+    async fn expect_refusal(&self, topic: &Topic) {
+        let errors = [topic.watch(UNUSED_KEYS).err(), topic.values(UNUSED_KEYS, WAIT).await.err()];
+        let kinds = errors.map(|error| error.map(|it| it.kind()));
+        if kinds != [Some(ErrorKind::InvalidArgument); 2] {
+            let error = format!("values leaves: process {} gets {kinds:?} for {UNUSED_KEYS}", self.process);
+            lock(&self.trace).errors.push(error);
         }
     }
 

@@ -5,7 +5,7 @@ use std::{ops::Range, time::Duration};
 use dtt_core::simulation::LIMITS;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{Feature, Log, Member, Scenario, Step};
+use super::{Feature, Log, Member, Scenario, Step, fleets};
 use crate::machine::Nat;
 
 /// Times are milliseconds.
@@ -204,6 +204,9 @@ impl Draft {
             // The first member is reachable, so that all pairs have to be.
             let others: Vec<_> = (1..self.scenario.members.len()).map(|_| self.pick(kinds)).collect();
             self.scenario.nats = [vec![None], others].concat();
+            if self.has(Feature::Fleets) {
+                self.scenario.nats[..fleets::KEEPERS.len()].fill(None);
+            }
         }
         if self.has(Feature::SlowLink) {
             let behind = self.times(1..self.count).collect();

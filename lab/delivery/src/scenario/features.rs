@@ -6,6 +6,8 @@ use dtt_core::simulation::LIMITS;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
+    /// Two keepers, devices and power cuts, on a network without a DHT. It brings `Values` with it.
+    Fleets,
     /// No member has a log, or all have one. Without either, some have.
     NoLogs,
     OnlyLogs,
@@ -121,7 +123,8 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 71] = [
+const PERCENTAGES: [(Feature, u32); 72] = [
+    (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
@@ -234,7 +237,7 @@ impl Feature {
         if drawn.contains(&Hours) && !drawn.contains(&NoLogs) && forgetting.iter().any(|it| drawn.contains(it)) {
             drawn.extend(forgetting);
         }
-        if drawn.contains(&SmallTable) || drawn.contains(&Sensors) {
+        if drawn.contains(&SmallTable) || drawn.contains(&Sensors) || drawn.contains(&Fleets) {
             drawn.insert(Values);
         }
         drawn
@@ -247,6 +250,11 @@ impl Feature {
     fn excludes(self, other: Self) -> bool {
         match self {
             NoLogs => other.needs_log(),
+            Fleets => {
+                let changes_keepers = matches!(other, NoLogs | OnlyLogs | Replacement | PassingLogs);
+                let takes_minutes = matches!(other, Crowd | Sensors | Flood | Hours | ManyTopics | FaultyMember);
+                changes_keepers || takes_minutes
+            }
             // A managed topic refuses unsigned messages, and has features of its own for members that break its rules.
             Managed | Removal | LostList => matches!(other, Unsigned | FaultyMember),
             Unsigned | FaultyMember => other.concerns_access(),

@@ -5,6 +5,7 @@ mod draft;
 mod faults;
 mod features;
 mod files;
+mod fleets;
 mod values;
 mod workloads;
 
@@ -20,9 +21,10 @@ use self::draft::Draft;
 pub(crate) use self::{
     features::Feature,
     files::{FileFault, Move, Target},
+    fleets::LONGEST_CUT,
     values::WritePlan,
 };
-use crate::{bugs::Bug, machine::Nat};
+use crate::{bugs::Bug, machine::Nat, values::is_match};
 
 /// `delivery.log_size` of a member with a small cache.
 pub(crate) const SMALL_CACHE: usize = 8000;
@@ -36,6 +38,8 @@ pub(crate) struct Scenario {
     pub(crate) delay: Duration,
     /// The first one never leaves for good, has no NAT, and owns a managed topic.
     pub(crate) members: Vec<Member>,
+    /// The members whose addresses are in the ticket.
+    pub(crate) ticket_members: Vec<usize>,
     /// Each step follows the one before after a pause.
     pub(crate) steps: Vec<(Duration, Step)>,
     /// The topics on which the programs serve requests and list members. The first one has the messages.
@@ -55,6 +59,9 @@ pub(crate) struct Scenario {
 impl Scenario {
     pub(crate) fn draw(seed: u64) -> Self {
         let mut draft = Draft::new(seed);
+        if draft.has(Feature::Fleets) {
+            fleets::appoint_keepers(&mut draft);
+        }
         workloads::add(&mut draft);
         files::add(&mut draft);
         access::add(&mut draft);
@@ -108,6 +115,10 @@ pub(crate) struct Member {
     pub(crate) is_unordered: bool,
     pub(crate) has_state_dir: bool,
     pub(crate) only_publishes: bool,
+    /// `log.outbox`.
+    pub(crate) is_outbox: bool,
+    /// `values.keys`.
+    pub(crate) value_filters: &'static [&'static str],
     /// Whether its first process sets `unsigned_messages`.
     pub(crate) begins_unsigned: bool,
     /// Whether its first process tampers with what it sends.
@@ -154,6 +165,8 @@ impl Default for Member {
             is_unordered: false,
             has_state_dir: false,
             only_publishes: false,
+            is_outbox: false,
+            value_filters: &[],
             begins_unsigned: false,
             is_faulty: false,
         }
@@ -172,6 +185,21 @@ pub(crate) struct Log {
 impl Member {
     pub(crate) fn is_keeper(&self) -> bool {
         self.log.is_some() && !self.only_publishes
+    }
+
+    /// Whether its options bring it the messages of others, even if its program reads none.
+    pub(crate) fn gets_messages(&self) -> bool {
+        let asks_for_history = self.wants_history || self.history_age.is_some();
+        !self.only_publishes || asks_for_history || self.log.is_some() && !self.is_outbox
+    }
+
+    pub(crate) fn has_filters(&self) -> bool {
+        !self.value_filters.is_empty()
+    }
+
+    /// Whether a filter of `values.keys` matches this key.
+    pub(crate) fn selects(&self, key: &str) -> bool {
+        self.value_filters.iter().any(|filter| is_match(filter, key))
     }
 }
 

@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::RngExt;
 
-use super::{Feature, Log, Member, PATIENT, Plan, Step, Which, WritePlan, draft::Draft, faults};
+use super::{Feature, Log, Member, PATIENT, Plan, Step, Which, WritePlan, draft::Draft, faults, fleets};
 
 const MINUTE: u64 = 60_000;
 
 type Workload = fn(&mut Draft);
 
-const WORKLOADS: [(Feature, Workload); 19] = [
+const WORKLOADS: [(Feature, Workload); 20] = [
     (Feature::LargePayloads, large_payloads),
     (Feature::Jobs, jobs),
     (Feature::Extension, extension),
@@ -30,6 +30,7 @@ const WORKLOADS: [(Feature, Workload); 19] = [
     (Feature::OverlappingSyncs, overlapping_syncs),
     (Feature::Sensors, sensors),
     (Feature::LostKeepers, lost_keepers),
+    (Feature::Fleets, fleets::workload),
 ];
 
 pub(super) fn add(draft: &mut Draft) {

@@ -1,13 +1,22 @@
 //! Ends all faults, lets the members converge, and collects their last answers.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use dtt_core::MessageId;
 use rand::seq::IteratorRandom;
 use tokio::time::Instant;
 
 use super::{CONVERGENCE, DISCOVERY, SAMPLE_INTERVAL, World};
-use crate::{machine::lock, program::Command, scenario::Step, trace::Seen};
+use crate::{
+    machine::lock,
+    program::Command,
+    redials::{REUNION, Redials},
+    scenario::Step,
+    trace::Seen,
+};
 
 /// How long a swarm may stay split or busy after its last message. A slow link takes its time for a flood of them.
 const MAX_HEALING: Duration = Duration::from_secs(300);
@@ -30,6 +39,7 @@ impl World<'_> {
         }
         let healed = Instant::now();
         let (mut connected_since, mut helped) = (healed, healed);
+        let mut redials_since = BTreeMap::new();
         while connected_since.elapsed() < CONVERGENCE {
             self.wait(SAMPLE_INTERVAL).await;
             let components: Vec<Vec<usize>> = self.sample().into_values().collect();
@@ -46,19 +56,44 @@ impl World<'_> {
                 self.replace_failing_logs();
                 self.supply_list();
                 self.supply_owners_address();
-                for pair in components.windows(2) {
-                    // Only the first member is sure to be reachable.
-                    let pair = match self.scenario.nats.is_empty() {
-                        true => pair,
-                        false => &[vec![0], pair[usize::from(!pair[1].contains(&0))].clone()],
-                    };
-                    let open = self.machines[pair[0][0]].running.as_ref().map(|running| lock(&running.open).clone());
-                    open.flatten()
-                        .into_iter()
-                        .for_each(|(node, _)| self.command(pair[1][0], Command::Join(node.addr())));
+                let Some((process, contact)) = self.due_redial() else {
+                    self.introduce(&components);
+                    continue;
+                };
+                let since = redials_since.entry((process, contact)).or_insert(helped);
+                if since.elapsed() > REUNION {
+                    let error = format!("dialing: process {process} does not redial process {contact}");
+                    return lock(&self.trace).errors.push(error);
                 }
             }
         }
+    }
+
+    /// A process that has to end a split by itself, and whom it has to dial.
+    fn due_redial(&self) -> Option<(usize, usize)> {
+        self.note_network();
+        Redials { scenario: self.scenario, trace: &lock(&self.trace) }.across_split()
+    }
+
+    /// Has a program of each component name a member of another one.
+    fn introduce(&mut self, components: &[Vec<usize>]) {
+        for pair in components.windows(2) {
+            // Only the first member is sure to be reachable.
+            let (named, callers) = match self.scenario.nats.is_empty() {
+                true => (self.representative(&pair[0]), &pair[1]),
+                false => (0, &pair[usize::from(!pair[1].contains(&0))]),
+            };
+            let open = self.machines[named].running.as_ref().and_then(|running| lock(&running.open).clone());
+            if let Some((node, _)) = open {
+                self.command(self.representative(callers), Command::Join(node.addr()));
+            }
+        }
+    }
+
+    /// A full member if there is one, since two leaves that have hosts do not become neighbors.
+    fn representative(&self, component: &[usize]) -> usize {
+        let full_member = component.iter().find(|who| !self.scenario.members[**who].only_publishes);
+        *full_member.unwrap_or(&component[0])
     }
 
     /// When a subscriber last got a message.

@@ -30,7 +30,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 const SLOW_LOOKUP: Duration = Duration::from_millis(1500);
 /// After so long without a step, little changes, and samples are rare.
 const LONG_PAUSE: Duration = Duration::from_secs(150);
-/// Discovery may take minutes to merge two swarms, and is not what is checked here. After this time, the programs name each other.
+/// Discovery may take minutes to merge two swarms, and is not what is checked here. After this time, the programs name each other,
+/// unless a node has to redial by itself.
 const DISCOVERY: Duration = Duration::from_secs(10);
 /// How long a connected swarm without faults has to converge.
 pub(crate) const CONVERGENCE: Duration = Duration::from_secs(30);
@@ -102,6 +103,9 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     };
     world.network.set_limits(scenario.limits.clone());
     world.network.set_remote_site(scenario.remote_site.0.clone(), scenario.remote_site.1);
+    if scenario.has(Feature::Fleets) {
+        world.network.disturb_dht();
+    }
     if scenario.has(Feature::SlowDht) {
         world.network.set_lookup_delay(SLOW_LOOKUP);
     }
@@ -133,11 +137,8 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     }
     world.sync_all().await;
     world.collect_answers().await;
-    let mut trace = std::mem::take(&mut *lock(&world.trace));
-    trace.reached = world.network.reached();
-    trace.contacts = world.network.contacts();
-    trace.failures = world.network.failures();
-    trace.lookups = world.network.lookups();
+    world.note_network();
+    let trace = std::mem::take(&mut *lock(&world.trace));
     let machines = world.machines.iter().map(|machine| (machine.disk.clone(), machine.log_paths.clone())).collect();
     let disks = Disks::new(machines, world.ticket.clone(), world.network.start);
     std::mem::forget(world);
@@ -161,6 +162,15 @@ impl World<'_> {
             }
             self.sample();
         }
+    }
+
+    /// Copies what the network has recorded so far into the trace.
+    fn note_network(&self) {
+        let mut trace = lock(&self.trace);
+        trace.reached = self.network.reached();
+        trace.contacts = self.network.contacts();
+        trace.failures = self.network.failures();
+        trace.lookups = self.network.lookups();
     }
 
     /// The members that have not left for good.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use dtt_core::{EndpointAddr, Node, Topic, generate_secret_key, simulation::run_on};
+use dtt_core::{EndpointAddr, Node, Ticket, Topic, generate_secret_key, simulation::run_on};
 use tokio::{sync::mpsc, task::JoinHandle};
 
 use super::World;
@@ -86,6 +86,7 @@ impl World<'_> {
             Some((_, invitation)) if self.scenario.members[who].conduct == Conduct::Guest => invitation.clone(),
             _ => self.ticket.clone(),
         };
+        let ticket = self.with_addresses(ticket);
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
@@ -103,6 +104,7 @@ impl World<'_> {
             is_faulty: is_faulty || matches!(member.conduct, Conduct::Stranger | Conduct::PublishingReader),
             is_unsigned: member.begins_unsigned && is_first,
             has_list_source: machine.list_source.is_some(),
+            first_contacts: ticket.nodes().iter().map(|node| node.id).filter(|id| *id != key.public()).collect(),
             member: who,
             id: Some(key.public()),
             started: start.elapsed(),
@@ -113,7 +115,10 @@ impl World<'_> {
         let program = Program {
             process: number,
             log_path: machine.log_path().to_owned(),
-            reads_recovered: member.log.is_some() && self.scenario.features.iter().any(is_about_recovery),
+            // Reading an outbox would make it take the messages of others.
+            reads_recovered: member.log.is_some()
+                && !member.is_outbox
+                && self.scenario.features.iter().any(is_about_recovery),
             lists_members: self.scenario.has(Feature::Presence),
             uses_values: self.scenario.has(Feature::Values),
             grants,
@@ -143,6 +148,15 @@ impl World<'_> {
             is_suspending: false,
             is_pausing: false,
         }
+    }
+
+    fn with_addresses(&self, ticket: Ticket) -> Ticket {
+        if self.scenario.ticket_members.is_empty() {
+            return ticket;
+        }
+        let address =
+            |who: &usize| EndpointAddr::new(self.machines[*who].key.public()).with_ip_addr(Network::address_of(*who));
+        ticket.with_nodes(self.scenario.ticket_members.iter().map(address)).expect("a ticket has room for them")
     }
 
     /// A program has ended. If it could not use a file, an operator deletes the file and starts the program again.

@@ -95,6 +95,7 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
             Some(format!("values 6: {} is not on the disk after a flush", values.name(write)))
         }
         _ if !model.are_correct() => None,
+        (_, Outcome::Done) if lacks_source(values, call) => Some("values answers: a catch-up has no source".to_owned()),
         (OperationKind::Sync, Outcome::Done) => {
             own.find_map(|write| false_confirmation(values, *process, write, 0, time.clone()))
         }
@@ -115,11 +116,21 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
     }
 }
 
-/// The neighbors of a process, if nothing has disturbed the topic for long before this time.
+/// guarantees.md: beside only leaves with `values.keys`, "`values`, `sync` and a first write wait as on a node that is alone".
+fn lacks_source(values: &Values<'_>, call: &Operation) -> bool {
+    let model = values.model;
+    let follows_values = model.has_whole_table(call.process) || model.member(call.process).has_filters();
+    let catches_up = call.kind == OperationKind::Values || call.kind == OperationKind::Sync && follows_values;
+    let mut sources = (0..model.trace.processes.len()).filter(|it| model.is_source_of_values(*it));
+    catches_up && !sources.any(|it| model.may_seem_connected(call.process, it, call.time.clone()))
+}
+
+/// The neighbors from which a process can get values, if nothing has disturbed the topic for long before this time.
 fn steady_neighbors(values: &Values<'_>, process: usize, end: Duration) -> Vec<usize> {
     let (trace, time) = (values.model.trace, before(end, PROGRESS));
     let is_calm = values.model.do_values_spread() && trace.was_calm(time.clone());
-    trace.living(time.clone()).filter(|it| is_calm && trace.were_neighbors(process, *it, time.clone())).collect()
+    let sources = trace.living(time.clone()).filter(|it| values.model.is_source_of_values(*it));
+    sources.filter(|it| is_calm && trace.were_neighbors(process, *it, time.clone())).collect()
 }
 
 fn is_sound_keeper(values: &Values<'_>, process: usize) -> bool {
@@ -194,9 +205,10 @@ fn not_handed_over(values: &Values<'_>, process: usize) -> Option<String> {
 /// What a neighbor or a reachable keeper had when a call began, and the table lacks after the call.
 fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
     let (model, trace, process) = (values.model, values.model.trace, reading.process);
+    let has_filters = model.member(process).has_filters();
     let began = match reading.occasion {
         Occasion::Values(began) => began,
-        Occasion::Sync(began) if model.has_whole_table(process) => began,
+        Occasion::Sync(began) if model.has_whole_table(process) || has_filters => began,
         _ => return None,
     };
     let time = began..reading.at;
@@ -206,7 +218,9 @@ fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
             || model.stays_source(process, *it, time.clone())
             || keepers.contains(it)
     };
-    let mut sources = trace.living(time.clone()).filter(is_source);
-    let write = sources.find_map(|source| values.lacking((source, began), &reading.table, reading.at))?;
+    let mut sources = trace.living(time.clone()).filter(|it| model.is_source_of_values(*it)).filter(is_source);
+    let is_owed = |key: &str| !has_filters || model.follows(process, key, began);
+    let write =
+        sources.find_map(|source| values.lacking_among(is_owed, (source, began), &reading.table, reading.at))?;
     Some(format!("values answers: {} is missing after a catch-up", values.name(write)))
 }

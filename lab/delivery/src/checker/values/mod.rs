@@ -2,6 +2,7 @@
 //! any `Missed` or `Lagged` that values might cause.
 
 mod answers;
+mod leaves;
 mod ranks;
 mod tables;
 #[cfg(test)]
@@ -18,6 +19,7 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     let values = Values { model, writes: &model.trace.values.writes, ranks };
     violations.extend(tables::check(&values));
     violations.extend(answers::check(&values));
+    violations.extend(leaves::check(&values));
     violations
 }
 
@@ -47,24 +49,40 @@ impl Values<'_> {
     }
 
     /// A write that a process had before some time, and that a table lacks at another time.
-    fn lacking(&self, (process, before): (usize, Duration), table: &Snapshot, at: Duration) -> Option<usize> {
+    fn lacking(&self, source: (usize, Duration), table: &Snapshot, at: Duration) -> Option<usize> {
+        self.lacking_among(|_| true, source, table, at)
+    }
+
+    /// The same for some keys.
+    fn lacking_among(
+        &self,
+        is_owed: impl Fn(&str) -> bool,
+        (process, before): (usize, Duration),
+        table: &Snapshot,
+        at: Duration,
+    ) -> Option<usize> {
         let model = self.model;
         let readings = model.trace.values.readings.iter().filter(|it| it.process == process && it.at < before);
         let deletions = readings.flat_map(|it| it.table.deleted.iter().map(|key| model.deletions(key, it.at)));
         let had: BTreeSet<OneOf> = model.seen_before(process, before).map(|it| vec![it]).chain(deletions).collect();
-        let mut lacking = had.iter().filter(|one_of| !one_of.iter().any(|write| self.covers(table, *write, at)));
-        lacking.find_map(|one_of| one_of.first().copied())
+        let lacking = had.iter().filter(|one_of| !one_of.iter().any(|write| self.covers(table, *write, at)));
+        lacking.filter_map(|one_of| one_of.first().copied()).find(|write| is_owed(&self.writes[*write].stamp.key))
     }
 
     /// Whether a process may have a write, or one of higher rank, at this time, by its prompt watch. That watch is silent about the
     /// deletion of a key without a value.
-    fn has_watched(&self, process: usize, write: usize, at: Duration) -> bool {
+    fn may_have_yielded(&self, process: usize, write: usize, at: Duration) -> bool {
         let (model, key) = (self.model, &self.writes[write].stamp.key);
         let winner = match model.last_change(process, false, key, at).filter(|it| it.content.is_some()) {
             Some(value) => Vec::from_iter(model.write_of(value)),
             None => model.deletions(key, at),
         };
-        model.trace.processes[process].subscribes() && (model.may_go_back(key, at) || self.reaches(&winner, write))
+        model.may_go_back(key, at) || self.reaches(&winner, write)
+    }
+
+    /// The same, and the process watches all values.
+    fn has_watched(&self, process: usize, write: usize, at: Duration) -> bool {
+        self.model.trace.processes[process].subscribes() && self.may_have_yielded(process, write, at)
     }
 
     /// The same, but a silent deletion counts only once the table has shown it, which takes up to a second.
@@ -98,7 +116,7 @@ impl<'a> Model<'a> {
 
     /// The write that a table has for a key. It is empty if the table has none.
     fn winner(&self, table: &Snapshot, key: &str, at: Duration) -> OneOf {
-        match table.is_deleted(key) {
+        match table.is_deleted(key) || table.may_hide(key) {
             true => self.deletions(key, at),
             false => Vec::from_iter(table.value(key).and_then(|it| self.write_of(it))),
         }
@@ -106,7 +124,8 @@ impl<'a> Model<'a> {
 
     /// The writes that a table is sure to have.
     fn identified(&self, Reading { table, at, .. }: &Reading) -> Vec<usize> {
-        KEYS.iter().map(|key| self.winner(table, key, *at)).filter(|it| it.len() == 1).flatten().collect()
+        let shown = KEYS.iter().filter(|key| !table.may_hide(key));
+        shown.map(|key| self.winner(table, key, *at)).filter(|it| it.len() == 1).flatten().collect()
     }
 
     fn last_change(&self, process: usize, is_slow: bool, key: &str, at: Duration) -> Option<&'a Stamp> {

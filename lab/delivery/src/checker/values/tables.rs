@@ -81,7 +81,7 @@ fn lost_from_log(values: &Values<'_>, reading: &Reading) -> Option<String> {
 }
 
 /// The last tables of the members that have the whole table.
-fn settled<'a>(values: &Values<'a>) -> impl Iterator<Item = &'a Reading> {
+pub(super) fn settled<'a>(values: &Values<'a>) -> impl Iterator<Item = &'a Reading> {
     let trace = values.model.trace;
     let is_settled = |it: &&Reading| it.occasion == Occasion::Settled && trace.processes[it.process].subscribes();
     trace.values.readings.iter().filter(is_settled)

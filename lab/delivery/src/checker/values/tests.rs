@@ -401,3 +401,52 @@ fn a_table_keeps_its_limits_and_refuses_nothing_within_them() {
     let failed = |limit| limited(limit).calls(OperationKind::Values, 20..21, Outcome::Failed(ErrorKind::Refused));
     assert_eq!([132, 133].map(|it| failed(it).violated()), [&NONE[..], &["values progress"]]);
 }
+
+impl Run {
+    /// The second member is a leaf without a log.
+    fn leaf(mut self, value_filters: &'static [&'static str]) -> Self {
+        self.scenario.members[1] = Member { only_publishes: true, value_filters, ..Member::default() };
+        self.trace.processes[1].reads_live = false;
+        self
+    }
+}
+
+#[test]
+fn a_leaf_gets_the_values_of_its_filters_and_no_others() {
+    let unseen = || Run::new().write(0, 10, Some(b"a"));
+    assert_eq!(Run::written().leaf(&["slow/+"]).violated(), NONE);
+    assert_eq!(unseen().leaf(&["slow/+"]).violated(), ["values leaves"]);
+    assert_eq!(unseen().leaf(&["door"]).violated(), NONE);
+    assert_eq!(Run::written().leaf(&["door"]).violated(), ["values leaves"]);
+    assert_eq!(Run::written().leaf(&[]).violated(), ["values leaves"]);
+}
+
+#[test]
+fn a_leaf_with_filters_is_no_source() {
+    let asking = |outcome| Run::written().leaf(&["slow/#"]).calls(OperationKind::Values, 20..40, outcome).violated();
+    assert_eq!(asking(Outcome::Failed(ErrorKind::Timeout)), NONE);
+    assert_eq!(asking(Outcome::Done), ["values answers"]);
+}
+
+#[test]
+fn sync_refreshes_the_keys_that_a_leaf_has_written() {
+    let overwritten = || Run::new().leaf(&[]).write(1, 10, Some(b"a")).sees(0, 11, 0).write(0, 20, Some(b"b"));
+    let syncing = |write| overwritten().reads(1, 31, Occasion::Sync(seconds(30)), Some(write)).violated();
+    assert_eq!(syncing(1), NONE);
+    assert_eq!(syncing(0), ["values leaves"]);
+}
+
+#[test]
+fn only_the_first_write_of_a_leaf_waits_for_a_host() {
+    let timing_out = |run: Run| {
+        let mut run = run.leaf(&[]).apart().write(1, 20, Some(b"b"));
+        run.trace.contacts.clear();
+        run.trace.values.changes.clear();
+        let write = run.trace.values.writes.last_mut().unwrap();
+        write.outcome = Some(Outcome::Failed(ErrorKind::Timeout));
+        write.has_happened = Some(false);
+        run.violated()
+    };
+    assert_eq!(timing_out(Run::new()), NONE);
+    assert_eq!(timing_out(Run::new().write(1, 10, Some(b"a"))), ["values leaves"]);
+}
