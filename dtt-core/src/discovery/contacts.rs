@@ -91,6 +91,10 @@ impl Contacts {
         self.plan();
     }
 
+    pub(super) fn full_member_count(&self) -> usize {
+        self.full_members.len()
+    }
+
     pub(super) fn add_neighbor(&mut self, peer: EndpointId, kind: NeighborKind) {
         self.has_ticket_answered |= self.discovery.ticket_members().iter().any(|member| member.id == peer);
         if !kind.is_leaf() {

@@ -212,6 +212,7 @@ impl DiscoveryDriver {
     /// The same change has been applied to the topic's membership.
     pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool, kind: NeighborKind) {
         tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "neighbor {}", if is_neighbor { "up" } else { "down" });
+        let full_members = self.contacts.full_member_count();
         if is_neighbor {
             self.discovery.joins.neighbor_up(peer);
             self.read_epoch();
@@ -221,7 +222,9 @@ impl DiscoveryDriver {
             self.input(Input::NeighborDown(*peer.as_bytes()));
             self.contacts.remove_neighbor(peer);
         }
-        if self.discovery.redial_policy().is_some() && self.discovery.membership.has_neighbors() {
+        // A cached leaf that has another host comes and goes with each dial, which must not reset the backoff.
+        let is_full_member = self.contacts.full_member_count() != full_members;
+        if is_full_member && self.discovery.redial_policy().is_some() && self.discovery.membership.has_neighbors() {
             self.redial();
         }
     }

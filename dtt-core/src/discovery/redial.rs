@@ -21,7 +21,8 @@ use crate::{
 
 /// Peers that are dialed at a time.
 pub(super) const PARALLEL_DIALS: usize = 2;
-/// A topic with fewer neighbors joins every member on the local network. A managed one also goes on dialing cached peers.
+/// A topic with fewer neighbors joins every member on the local network. A full member of a managed one also goes on dialing cached
+/// peers.
 const MIN_NEIGHBORS: usize = 3;
 /// After the first round, so many of the newest peers of a kind are proposed again, and as many of the others. Most programs have another
 /// key at each start, so many of these peers are gone for good, and each dial costs some packets.
@@ -68,9 +69,12 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
 }
 
 fn lacks_neighbors(discovery: &Discovery) -> bool {
+    let membership = &discovery.membership;
+    let policy = discovery.redial_policy().filter(|_| !discovery.context.config.delivery().publish_only());
+    let Some(policy) = policy else { return !membership.has_neighbors() };
     // A join evicts a neighbor of a peer that has no room. Members that each wanted all their slots filled would do that forever.
-    let enough = discovery.redial_policy().map_or(1, |policy| policy.slots().saturating_sub(1).clamp(1, MIN_NEIGHBORS));
-    discovery.membership.neighbors().len() < enough
+    let enough = policy.slots().saturating_sub(1).clamp(1, MIN_NEIGHBORS);
+    membership.neighbors().iter().filter(|peer| !membership.kind_of(peer).is_leaf()).count() < enough
 }
 
 /// The peers of one round: `all` that are known, or some of each kind.

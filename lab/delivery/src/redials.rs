@@ -90,7 +90,9 @@ impl Redials<'_> {
         let lacks_full_member = neighbors().all(|it| it.only_publishes);
         let is_leaf_without_keeper = self.member(process).only_publishes && !neighbors().any(Member::is_keeper);
         let is_in_ticket = self.scenario.ticket_members.contains(&self.trace.processes[contact].member);
+        let is_lost_keeper = || self.is_in_directory(process, contact, now.at) && self.has_lost(process, contact, now);
         lacks_full_member
+            || is_in_ticket && !self.member(process).only_publishes && is_lost_keeper()
             || is_leaf_without_keeper && self.member(contact).is_keeper()
             || is_in_ticket && self.has_unanswered_ticket(process)
             || self.has_lost_all_keepers(process, now)
@@ -109,11 +111,14 @@ impl Redials<'_> {
         let trace = self.trace;
         let own = &trace.processes[process];
         let keepers = || self.keepers().filter(|it| trace.processes[*it].id != own.id);
-        let is_lost = |keeper: usize| {
-            let Some(last) = self.last_connection(process, keeper).filter(|it| it.at < now.at) else { return false };
-            let was_neighbor = self.runs(keeper).any(|run| last.are_neighbors(process, run));
-            was_neighbor && trace.failed_to_reach(keeper, last.at..now.at).any(|member| member == own.member)
-        };
-        keepers().any(|it| self.is_in_directory(process, it, now.at)) && keepers().all(is_lost)
+        keepers().any(|it| self.is_in_directory(process, it, now.at))
+            && keepers().all(|it| self.has_lost(process, it, now))
+    }
+
+    fn has_lost(&self, process: usize, keeper: usize, now: &Sample) -> bool {
+        let Some(last) = self.last_connection(process, keeper).filter(|it| it.at < now.at) else { return false };
+        let was_neighbor = self.runs(keeper).any(|run| last.are_neighbors(process, run));
+        let own = self.trace.processes[process].member;
+        was_neighbor && self.trace.failed_to_reach(keeper, last.at..now.at).any(|member| member == own)
     }
 }

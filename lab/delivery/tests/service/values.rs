@@ -158,7 +158,6 @@ fn a_timeout_says_whether_the_write_has_happened() {
     });
 }
 
-/// Seed 9730296.
 #[test]
 fn a_catch_up_waits_for_a_silent_neighbor_until_that_neighbor_is_lost() {
     simulate(async |mut world| {

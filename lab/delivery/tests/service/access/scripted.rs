@@ -432,3 +432,19 @@ fn members_with_few_slots_stop_replacing_their_neighbors() {
         }
     });
 }
+
+#[test]
+fn a_leaf_and_two_keepers_of_a_managed_topic_come_to_rest() {
+    simulate(async |mut world| {
+        let (_, [owner, _keeper]) = team(&mut world, &[Role::Writer]).await;
+        let options = with_options(&format!("{JOB},log.path=/log"));
+        let ticket = invite(&owner, Role::Writer).await.unwrap();
+        let leaf = accept_with(world.peer().await, &ticket, options).await.unwrap();
+        sleep(seconds(600.0)).await;
+        let mut events = leaf.topic.subscribe();
+        while events.try_next().is_some() {}
+        sleep(seconds(600.0)).await;
+        let joins = std::iter::from_fn(|| events.try_next()).filter(|it| matches!(it, Event::NeighborUp(_))).count();
+        assert!(joins <= 2 && leaf.topic.neighbors().len() == 1, "{joins}");
+    });
+}

@@ -97,6 +97,8 @@ fn a_distant_keeper_adds_only_the_hops_of_gossip() {
         let _keeper = machine.meet(&host).await;
         sleep(seconds(10.0)).await;
         let leaf = world.peer().await.meet_with(&host, with_options(JOB)).await;
+        // Otherwise the leaf would move to the keeper.
+        machine.network.set_limits([("leaves", 0)].into());
         sleep(seconds(10.0)).await;
         publish_and_confirm(&leaf, 1, 100, 1).await;
         takes("confirm by a request", 2, 1, publish_and_confirm(&leaf, 1, 100, 1)).await;

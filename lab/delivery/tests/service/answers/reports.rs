@@ -32,7 +32,10 @@ fn what_the_keeper_has_trimmed_while_a_reader_was_away_is_reported() {
 
             let newcomer = Machine::new(&mut world).meet(&keeper).await;
             let history = History::read(&mut newcomer.subscribe_after(0).await).await;
-            assert_eq!(history.counts(), (got, 0, 0), "a new log is not owed what was trimmed before its first join");
+            // Trimming spares some quiet authors, and the first job may be one of them.
+            let is_first = |event: &dtt_core::Event| matches!(event, dtt_core::Event::Received(it) if number(it) == 0);
+            let kept = got + usize::from(keeper.stored_after(0).await.iter().any(is_first));
+            assert_eq!(history.counts(), (kept, 0, 0), "a new log is not owed what was trimmed before its first join");
         }
     });
 }
