@@ -93,7 +93,9 @@ pub(crate) const FETCH_BACKOFF: Duration = Duration::from_millis(500);
 pub(crate) const BAD_PIECE_BACKOFF: Duration = Duration::from_secs(600);
 /// A download ends if no piece has come for so long, and the backlog then stops waiting for the neighbor that was downloading.
 pub(crate) const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
-/// That time begins so much later for a node that has no neighbor, and no answer from the DHT.
+/// The same without a holder, if no neighbor has even the hashes.
+pub(crate) const HASHES_TIMEOUT: Duration = Duration::from_secs(10);
+/// The wait begins so much later for a node that has no neighbor, and no answer from the DHT.
 pub(crate) const OFFLINE_TIMEOUT: Duration = Duration::from_secs(270);
 
 // Serving payloads

@@ -159,6 +159,7 @@ where
         let (plan, parts) = (self.plan(), self.payload.parts.borrow());
         Progress {
             idle: plan.last_piece.elapsed(),
+            has_hashes: !parts.hashes.is_empty(),
             has_pieces: plan.has_pieces,
             is_offered: plan.offers.iter().zip(&parts.pieces).any(|(offers, piece)| *offers > 0 && piece.is_none()),
             refused: plan.refused.iter().copied().collect(),

@@ -195,7 +195,10 @@ fn a_watch_of_a_keeper_that_is_no_neighbor_keeps_its_connection() {
         let [host] = world.swarm().await;
         let job = world.peer().await.meet_with(&host, job()).await;
         sleep(seconds(60.0)).await;
-        let keeper = Machine::new(&mut world).meet(&host).await;
+        let machine = Machine::new(&mut world);
+        // Otherwise the job would move to the keeper.
+        machine.network.set_limits([("leaves", 0)].into());
+        let keeper = machine.meet(&host).await;
         sleep(seconds(60.0)).await;
         let id = post(&job, "waits for a second keeper").await;
         let _waits = job.call(move |topic| async move { topic.confirm(id, 2, LONG).await });

@@ -45,7 +45,8 @@ fn a_session_does_not_overtake_its_authors_earlier_one() {
     });
 }
 
-/// The reader is a leaf, so that its contact stays its only neighbor. The contact caches nothing, and the author is gone.
+/// The reader is a leaf for which the keeper has no room, so that its contact stays its only neighbor. The contact caches nothing,
+/// and the author is gone.
 #[test]
 fn a_keeper_that_is_no_neighbor_is_asked_before_a_message_is_given_up() {
     simulate(async |mut world| {
@@ -53,6 +54,8 @@ fn a_keeper_that_is_no_neighbor_is_asked_before_a_message_is_given_up() {
         let [server, laptop] = [(); 2].map(|()| Machine::new(&mut world));
         server.network.disturb_dht();
         let keeper = server.meet(&contact).await;
+        server.network.set_limits([("leaves", 1)].into());
+        let _other_leaf = world.peer().await.meet_with(&keeper, with_options(JOB)).await;
         sleep(seconds(5.0)).await;
         let options = with_options("delivery.publish_only=true,delivery.gap_wait=2s");
         let reader = laptop.start().await.meet_with(&contact, options).await;

@@ -1,4 +1,3 @@
-
 use std::cell::Cell;
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};

@@ -34,6 +34,7 @@ pub(crate) struct Download {
 pub(crate) struct Progress {
     /// The time since the last piece, or else since the start.
     pub(crate) idle: Duration,
+    pub(crate) has_hashes: bool,
     pub(crate) has_pieces: bool,
     /// Whether an open response offers a missing piece.
     pub(crate) is_offered: bool,
@@ -139,15 +140,12 @@ impl Run<'_> {
         } else if progress.is_offered || providers.iter().any(holds) {
             idle.min(session_idle) > ms(timers::PIECE_TIMEOUT)
         } else {
-            let wait = |may_come: bool| ms(if may_come { timers::PIECE_TIMEOUT } else { self.index.config.gap_wait() });
-            let is_fetched_nearby =
-                self.links.active_remote().any(|(peer, link)| download.may_be_fetched_by(peer, link));
-            let may_come = is_fetched_nearby || isolated_since.is_some();
+            let limit = ms(self.wait_without_holder(download, progress, isolated_since.is_some()));
             // If the author has nothing to add, the neighbors may be waiting for this node.
-            let has_author_spoken =
-                download.has_author_left || self.links.get(&id.author).is_some_and(Link::is_reconciled);
-            idle > wait(may_come)
-                || session_idle > wait(may_come && !has_author_spoken && id.author != self.index.own.author)
+            let has_author_spoken = download.has_author_left
+                || id.author == self.index.own.author
+                || self.links.get(&id.author).is_some_and(Link::is_reconciled);
+            idle.max(session_idle) > limit || has_author_spoken && session_idle > ms(self.index.config.gap_wait())
         };
         if is_over {
             return Err(Stop::Failed);
@@ -157,6 +155,17 @@ impl Run<'_> {
                 .retain(|it| it.peer == download.source || self.links.get(&it.peer).is_some_and(Link::is_neighbor));
         }
         Ok(providers)
+    }
+
+    fn wait_without_holder(&self, download: &Download, progress: &Progress, is_isolated: bool) -> Duration {
+        let is_fetched_nearby = self.links.active_remote().any(|(peer, link)| download.may_be_fetched_by(peer, link));
+        if is_isolated || is_fetched_nearby && progress.has_hashes {
+            timers::PIECE_TIMEOUT
+        } else if is_fetched_nearby {
+            timers::HASHES_TIMEOUT
+        } else {
+            self.index.config.gap_wait()
+        }
     }
 
     fn providers(&self, download: &Download) -> Vec<Provider> {

@@ -52,7 +52,8 @@ fn a_download_waits_30_s_for_a_neighbor_that_may_send_a_piece_and_otherwise_as_l
     for (have, has_author_left, progress, seconds) in [
         (held.clone(), true, Progress::default(), 30),
         (held, false, Progress { refused: vec![peer(1)], ..Progress::default() }, 5),
-        (downloading.clone(), false, Progress::default(), 30),
+        (downloading.clone(), false, Progress { has_hashes: true, ..Progress::default() }, 30),
+        (downloading.clone(), false, Progress::default(), 10),
         (downloading, true, Progress::default(), 5),
         (has_dropped(), false, Progress::default(), 5),
         (has_dropped(), true, Progress { is_offered: true, ..Progress::default() }, 30),
@@ -85,7 +86,7 @@ fn an_isolated_node_waits_30_s_or_five_minutes_if_it_may_be_offline() {
 fn queued_downloads_time_out_with_the_first_and_a_new_message_has_its_own_time() {
     let mut node = Node::plain();
     let [first, queued] = [0, 1].map(|number| begin(&mut node, number));
-    assert_eq!(patience(&mut node, &first, Progress::default()), Some(30));
+    assert_eq!(patience(&mut node, &first, Progress::default()), Some(10));
     let new = begin(&mut node, 2);
     let stops = [queued, new].map(|it| node.input(|replica| replica.plan_download(&it, &Progress::default())).err());
     assert_eq!(stops, [Some(Stop::Failed), None]);
