@@ -47,7 +47,7 @@ pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a hint of one connection, which grows with each of the first four. Meanwhile, newer datagrams replace older ones.
 pub(super) const HINT_BACKOFF: Backoff = Backoff::linear(Duration::from_millis(250), Duration::from_secs(1));
 /// A peer that reads nothing for this long stops applying backpressure. QUIC grants credit in eighths of the stream window, so this
-/// includes peers below 52 kB/s. With one check interval added, it is less than the default `broadcast_timeout`.
+/// includes peers below 63 kB/s. With one check interval added, it is less than the default `broadcast_timeout`.
 pub(super) const LAG_TIMEOUT: Duration = Duration::from_secs(3);
 /// A peer that reads too little for this long is evicted. QUIC notices a dead node much earlier.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);

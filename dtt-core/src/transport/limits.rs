@@ -14,15 +14,15 @@ pub(super) const MAX_STREAMS: u32 = 65_536;
 /// Concurrent control requests from a peer, over all topics. Presence and open requests hold their streams for long, so
 /// a small limit would let one topic starve the others. `peers/control` limits each topic, and unauthenticated streams.
 const MAX_CONTROL_STREAMS: u32 = MAX_STREAMS;
-/// The flow control window of a stream: 100 Mbit/s at a round trip of 100 ms. A larger one makes backpressure coarser
-/// (`gossip/link.rs`).
-pub(crate) const STREAM_WINDOW: u32 = 1_250_000;
+/// The flow control window of a stream: 100 Mbit/s at a round trip of 100 ms, and room for the eighth that QUIC has yet to grant. A
+/// larger one overflows such a link's queue, and makes backpressure coarser (`gossip/link.rs`).
+pub(crate) const STREAM_WINDOW: u32 = 1_500_000;
 /// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
 /// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
 const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 
 /// The transport settings that an endpoint needs to run gossip topics. A peer may open 65,536 unidirectional streams on
-/// a connection, one for each topic. It may send 1.25 MB ahead on each stream, and 16 MiB on all of them. The pacer
+/// a connection, one for each topic. It may send 1.5 MB ahead on each stream, and 16 MiB on all of them. The pacer
 /// lets a short message leave at once. Everything else is iroh's default.
 ///
 /// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to

@@ -56,10 +56,10 @@ async fn waits_for(rate: f64, repairs: bool) -> Option<Duration> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn publishers_wait_for_a_neighbor_down_to_52_kb_a_second() {
-    assert_eq!(waits_for(52_500.0, true).await, None);
-    assert_eq!(waits_for(51_500.0, true).await, Some(Duration::from_millis(3010)));
-    assert_eq!(waits_for(51_500.0, false).await, None, "without a cache, it could not get what is left out");
+async fn publishers_wait_for_a_neighbor_down_to_63_kb_a_second() {
+    assert_eq!(waits_for(63_000.0, true).await, None);
+    assert_eq!(waits_for(62_000.0, true).await, Some(Duration::from_millis(3010)));
+    assert_eq!(waits_for(62_000.0, false).await, None, "without a cache, it could not get what is left out");
 }
 
 #[tokio::test(start_paused = true)]
