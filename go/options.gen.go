@@ -103,7 +103,7 @@ const (
 	// The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is in use
 	// and, given a member's address, read its messages. Messages have no author.
 	ProtocolV1 Protocol = "v1"
-	// Private topics: without the secret, nobody can find the topic or take part in it, and each message has an author.
+	// Version 2: without the secret, nobody can find the topic or take part in it, and each message has an author.
 	ProtocolV2 Protocol = "v2"
 )
 

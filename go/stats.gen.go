@@ -30,7 +30,7 @@ func newRefusedRecords(values []uint64) RefusedRecords {
 	}
 }
 
-// RefusedMessages: rejected messages of a private topic, by reason. Only members can send them.
+// RefusedMessages: rejected messages of a version 2 topic, by reason. Only members can send them.
 type RefusedMessages struct {
 	// Messages rejected for a malformed envelope or unknown flags.
 	Malformed uint64

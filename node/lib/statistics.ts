@@ -14,7 +14,7 @@ export interface RefusedRecords {
   signature: number;
 }
 
-/** Rejected messages of a private topic, by reason. Only members can send them. */
+/** Rejected messages of a version 2 topic, by reason. Only members can send them. */
 export interface RefusedMessages {
   /** Messages rejected for a malformed envelope or unknown flags. */
   malformed: number;
@@ -36,7 +36,7 @@ export interface RefusedMessages {
  * - `lookupsUnanswered` keeps up with `lookups`: the DHT is unreachable. Check the network and the bootstrap nodes.
  * - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
  * - `recordsAccepted` is 0 and `recordsRefused.sealed` grows: the other members use another secret or rotation, or
- * somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+ * somebody writes garbage. In version 2 it is the rotation, since another secret means other DHT keys.
  * - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
  * neighbor with a timeout checks for clock skew.
  * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or unreachable.

@@ -34,7 +34,7 @@ class RefusedRecords(_Refused):
 
 @dataclass(frozen=True)
 class RefusedMessages(_Refused):
-    """Rejected messages of a private topic, by reason. Only members can send them."""
+    """Rejected messages of a version 2 topic, by reason. Only members can send them."""
 
     malformed: int = 0
     """Messages rejected for a malformed envelope or unknown flags."""
@@ -58,7 +58,7 @@ class TopicStats:
       nodes.
     - ``stores`` stays 0 while ``stores_failed`` grows: other nodes cannot find this one.
     - ``records_accepted`` is 0 and ``records_refused.sealed`` grows: the other members use another secret or rotation,
-      or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+      or somebody writes garbage. In version 2 it is the rotation, since another secret means other DHT keys.
     - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
       neighbor with a timeout checks for clock skew.
     - ``records_accepted`` and ``dials_bootstrap`` grow, and ``joined`` is 0: the nodes in the records are gone or

@@ -52,7 +52,7 @@ choices! {
         /// The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is
         /// in use and, given a member's address, read its messages. Messages have no author.
         V1 = "v1",
-        /// Private topics: without the secret, nobody can find the topic or take part in it, and each message has an author.
+        /// Version 2: without the secret, nobody can find the topic or take part in it, and each message has an author.
         V2 = "v2",
     }
 }

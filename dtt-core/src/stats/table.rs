@@ -13,7 +13,7 @@ statistics! {
     ///   nodes.
     /// - `stores` stays 0 while `stores_failed` grows: other nodes cannot find this one.
     /// - `records_accepted` is 0 and `records_refused.sealed` grows: the other members use another secret or rotation,
-    ///   or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+    ///   or somebody writes garbage. In version 2 it is the rotation, since another secret means other DHT keys.
     /// - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
     ///   neighbor with a timeout checks for clock skew.
     /// - `records_accepted` and `dials_bootstrap` grow, and `joined` is 0: the nodes in the records are gone or
@@ -123,7 +123,7 @@ statistics! {
         signature: u64 = 7;
     }
 
-    /// Rejected messages of a private topic, by reason. Only members can send them.
+    /// Rejected messages of a version 2 topic, by reason. Only members can send them.
     [Copy] RefusedMessages counted by RefusedMessageCounts {
         /// Messages rejected for a malformed envelope or unknown flags.
         malformed: u64 = 27;

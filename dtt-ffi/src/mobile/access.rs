@@ -186,7 +186,7 @@ impl RawTopic {
         Ok(open.into_iter().map(OpenInvitation::from).collect())
     }
 
-    /// Makes the invitation with this handle worthless.
+    /// Revokes the invitation with this handle.
     pub async fn cancel_invitation_by_handle(&self, digits: String, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let topic = self.topic.get()?;
         run(cancel, async move { topic.cancel_invitation_by_handle(&digits).await }).await

@@ -107,7 +107,7 @@ impl From<dtt_core::NodeStats> for NodeStats {
 ///   nodes.
 /// - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
 /// - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation,
-///   or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+///   or somebody writes garbage. In version 2 it is the rotation, since another secret means other DHT keys.
 /// - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
 ///   neighbor with a timeout checks for clock skew.
 /// - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or

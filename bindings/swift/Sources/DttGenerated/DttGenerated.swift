@@ -2951,7 +2951,7 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func cancelInvitation(invitation: RawTicket, cancel: RawCancel?) async throws
 
     /**
-     * Makes the invitation with this handle worthless.
+     * Revokes the invitation with this handle.
      */
     func cancelInvitationByHandle(digits: String, cancel: RawCancel?) async throws
 
@@ -3284,7 +3284,7 @@ open func cancelInvitation(invitation: RawTicket, cancel: RawCancel?)async throw
 }
 
     /**
-     * Makes the invitation with this handle worthless.
+     * Revokes the invitation with this handle.
      */
 open func cancelInvitationByHandle(digits: String, cancel: RawCancel?)async throws   {
     return
@@ -7664,7 +7664,7 @@ public func FfiConverterTypeTopicSlot_lower(_ value: TopicSlot) -> RustBuffer {
  * nodes.
  * - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
  * - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation,
- * or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+ * or somebody writes garbage. In version 2 it is the rotation, since another secret means other DHT keys.
  * - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
  * neighbor with a timeout checks for clock skew.
  * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or
@@ -9465,8 +9465,7 @@ public enum ProtocolVersion: Equatable, Hashable {
      */
     case v1
     /**
-     * Private topics: without the secret, nobody can find the topic or take part in it, and each message has an
-     * author.
+     * Version 2: without the secret, nobody can find the topic or take part in it, and each message has an author.
      */
     case v2
 
@@ -11943,7 +11942,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 1136) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() != 53017) {
+    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() != 60375) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_collect_history() != 55046) {

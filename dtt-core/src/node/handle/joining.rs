@@ -26,7 +26,7 @@ use crate::{
 impl Node {
     /// Joins a topic by its name (any bytes) and a secret that its members share (any bytes).
     ///
-    /// The option `protocol` decides whether it is a private topic. For a private topic, the secret is stretched first,
+    /// The option `protocol` decides the version. In version 2, the default, the secret is stretched first,
     /// which takes some tens of milliseconds: see [`Root::from_secret`](v2::Root::from_secret). A program with many topics joins by tickets
     /// ([`Node::join_ticket`]), which need no stretching.
     ///
@@ -35,7 +35,7 @@ impl Node {
     /// always happens to the first member of a topic.
     ///
     /// If the topic is open already with the same secret and rotation, joining gives another handle to it, with the
-    /// options of the first one. Closing the topic closes all of its handles. A private topic can be open with one
+    /// options of the first one. Closing the topic closes all of its handles. A version 2 topic can be open with one
     /// rotation at a time.
     pub async fn join(
         &self,
@@ -63,7 +63,7 @@ impl Node {
         Box::pin(self.join_keys(Arc::new(keys), None, None, config, options)).await
     }
 
-    /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket at once, and
+    /// Joins a version 2 topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket at once, and
     /// also looks in the DHT. An invitation is redeemed as by [`Node::accept`]. Otherwise like [`Node::join`].
     pub async fn join_ticket(&self, ticket: &Ticket, options: JoinOptions) -> Result<Topic> {
         let config = self.topic_config(&options)?;

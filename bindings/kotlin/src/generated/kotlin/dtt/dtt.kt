@@ -1670,7 +1670,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 1136) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() and 0xFFFF) != 53017) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() and 0xFFFF) != 60375) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_collect_history() and 0xFFFF) != 55046) {
@@ -6297,7 +6297,7 @@ public interface RawTopicInterface {
     suspend fun `cancelInvitation`(`invitation`: RawTicket, `cancel`: RawCancel?)
 
     /**
-     * Makes the invitation with this handle worthless.
+     * Revokes the invitation with this handle.
      */
     suspend fun `cancelInvitationByHandle`(`digits`: kotlin.String, `cancel`: RawCancel?)
 
@@ -6701,7 +6701,7 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Makes the invitation with this handle worthless.
+     * Revokes the invitation with this handle.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -11126,7 +11126,7 @@ public object FfiConverterTypeTopicSlot: FfiConverterRustBuffer<TopicSlot> {
  * nodes.
  * - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
  * - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation,
- * or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+ * or somebody writes garbage. In version 2 it is the rotation, since another secret means other DHT keys.
  * - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
  * neighbor with a timeout checks for clock skew.
  * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or
@@ -12639,8 +12639,7 @@ enum class ProtocolVersion {
      */
     V1,
     /**
-     * Private topics: without the secret, nobody can find the topic or take part in it, and each message has an
-     * author.
+     * Version 2: without the secret, nobody can find the topic or take part in it, and each message has an author.
      */
     V2;
 
