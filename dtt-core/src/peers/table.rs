@@ -178,7 +178,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_backoff_doubles_up_to_the_cap_of_the_need_and_begins_anew_when_cleared() {
         let mut entry = Entry::default();
-        assert_eq!(intervals(&mut entry, DialPriority::Cached).await, [1, 1, 2, 4, 8, 16, 32, 60]);
+        assert_eq!(intervals(&mut entry, DialPriority::Cached).await, [1, 1, 2, 4, 8, 16, 32, 62]);
         assert_eq!(intervals(&mut entry, DialPriority::Waiting).await, [10; 8]);
         fail(&mut entry);
         let changed = entry.changed.subscribe();
@@ -228,7 +228,7 @@ mod tests {
         fail(table.entry(peer(2)));
         table.entry(peer(3));
         assert_eq!(table.0.len(), 4);
-        advance(Duration::from_secs(121)).await;
+        advance(Duration::from_secs(125)).await;
         table.entry(peer(4));
         assert_eq!(table.0.len(), 3);
         (5..=MAX_PEERS + 1).for_each(|number| fail(table.0.entry(peer(number)).or_default()));

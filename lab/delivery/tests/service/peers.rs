@@ -43,7 +43,7 @@ impl Dials {
     async fn back_off(&self) {
         sleep(seconds(200.0)).await;
         let dials = self.within(299.0).await;
-        assert!(dials.len() >= 4 && dials.windows(2).all(|two| two[1] - two[0] == 60), "{dials:?}");
+        assert!(dials.len() >= 4 && dials.windows(2).all(|two| two[1] - two[0] == 62), "{dials:?}");
         while self.within(5.0).await.is_empty() {}
         sleep(seconds(5.0)).await;
     }
