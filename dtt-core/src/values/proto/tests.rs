@@ -330,7 +330,8 @@ fn a_frame_out_of_turn_ends_the_watch() {
         vec![Request::Want(Vec::new()); 2],
         flood.collect(),
     ] {
-        let (feed, last) = (swarm.with(responder, |machine| machine.add_feed(feed, watch)), requests.pop().unwrap());
+        let (feed, last) =
+            (swarm.with(responder, |machine| machine.add_feed(feed, watch.clone())), requests.pop().unwrap());
         requests.into_iter().for_each(|request| swarm.with(responder, |machine| machine.request(feed, request)));
         assert!(swarm.members[responder].machine.has_feed(feed));
         swarm.with(responder, |machine| machine.request(feed, last));

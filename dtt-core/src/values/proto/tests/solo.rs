@@ -9,7 +9,7 @@ use crate::{
     values::proto::{Answer, Arrival, Effect, Goal, Handle, Machine, Report, swarm::LIMIT},
     wire::{
         TopicId,
-        v2::values::{Rank, Record, Request, Role, Status, Update, WatchValues, Write, hash_key},
+        v2::values::{Coverage, Rank, Record, Request, Role, Status, Update, WatchValues, Write, hash_key},
     },
 };
 
@@ -34,7 +34,7 @@ pub(super) fn claims(count: usize) -> Vec<Write> {
 }
 
 pub(super) fn status(role: Role, digest: Option<u64>) -> Status {
-    Status { role, is_full: false, digest, coverage: None }
+    Status { role, is_full: false, digest, coverage: Some(Coverage::Unfiltered) }
 }
 
 /// The machine, and the link table that it sees.

@@ -21,7 +21,7 @@ fn a_member_watches_at_most_64_peers_at_their_request() {
     for (role, watch, expected) in [(MEMBER, ASKS, 64), (MEMBER, FOLLOWS, 0), (JOB, ASKS, 0)] {
         let mut solo = Solo::new(role);
         for peer in 0..65 {
-            solo.with(|it| it.add_feed([peer; 32], watch));
+            solo.with(|it| it.add_feed([peer; 32], watch.clone()));
         }
         let writers = |report| if let Report::Demand(demand) = report { demand.writers.len() } else { 0 };
         assert_eq!(solo.reports().pop().map_or(0, writers), expected);

@@ -3,7 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::fixtures::*;
-use crate::{SlowMembers, delivery::replica::backlog::Backlog, gossip::Flow, store::Stored, wire::v2::Detached};
+use crate::{
+    SlowMembers,
+    delivery::replica::backlog::{Backlog, Retained},
+    gossip::Flow,
+    store::Stored,
+    wire::v2::Detached,
+};
 
 const BUSY: SessionId = SessionId { author: [8; 32], session: 1, signed: true };
 const QUIET: SessionId = SessionId { author: [9; 32], session: 1, signed: true };
@@ -20,15 +26,15 @@ fn costing(bytes: usize) -> Stored {
     Stored { envelope: zeros(bytes - OVERHEAD), payload: None, replayed: false, late: false }
 }
 
-/// It costs 1 KiB, and its payload of 1 MiB stays in the cache of payloads.
+/// Gossip carries 1 KiB of it, but not its payload of 1 MiB.
 fn large() -> Stored {
     Stored { payload: Some(zeros(MIB)), ..costing(KIB) }
 }
 
 fn empty(config: &DeliveryConfig, log_size: usize) -> Backlog {
     let mut backlog = Backlog::new(config, log_size as u64);
-    backlog.add_neighbor(FAST);
-    backlog.add_neighbor(SLOW);
+    backlog.add_neighbor(FAST, Retained::All);
+    backlog.add_neighbor(SLOW, Retained::All);
     backlog
 }
 
@@ -158,25 +164,24 @@ fn the_lag_in_trimmed_messages_is_interpolated() {
 }
 
 #[test]
-fn payloads_beyond_128_kib_are_left_to_their_cache_and_count_in_the_total() {
-    for (length, is_retained) in [(128 * KIB, true), (128 * KIB + 1, false)] {
+fn payloads_are_retained_whether_or_not_gossip_carries_them() {
+    for length in [128 * KIB, 128 * KIB + 1] {
         let mut backlog = empty(&defaults(), 0);
         let detached = Detached { root: [3; 32], length: length as u64 };
         let envelope = envelope(BUSY, 0, true, &detached.to_bytes());
         backlog.push(0, BUSY, 0, Stored::new(&envelope, &zeros(length), false));
         assert_eq!(backlog.total, (envelope.len() + length + OVERHEAD) as u64);
-        assert_eq!(backlog.payload(&detached), is_retained.then(|| (BUSY.author, zeros(length))));
+        assert_eq!(backlog.payload(&detached), Some(zeros(length)));
         assert_eq!(backlog.payload(&Detached { root: [4; 32], ..detached }), None);
     }
 }
 
 #[test]
-fn large_payloads_count_in_the_lag_of_a_neighbor_that_fetches() {
+fn large_payloads_fill_the_backlog_but_cost_no_neighbor_its_gossip() {
     let mut backlog = empty(&defaults(), 0);
-    fill(&mut backlog, BUSY, 300, &large());
-    assert!(backlog.may_deliver(1001, &BUSY));
-    assert_eq!(backlog.run(1001), [(FAST, Flow::Buffered), (SLOW, Flow::Fetching)]);
-    for (settled, may_deliver) in [(284, false), (285, true)] {
+    fill(&mut backlog, BUSY, 30, &large());
+    assert_eq!(backlog.run(1001), [(FAST, Flow::Buffered), (SLOW, Flow::Buffered)]);
+    for (settled, may_deliver) in [(14, false), (15, true)] {
         backlog.acknowledge(1001, &SLOW, BUSY, settled);
         assert_eq!(backlog.may_deliver(1001, &BUSY), may_deliver);
     }
@@ -219,34 +224,9 @@ fn a_neighbor_that_gets_no_gossip_has_to_fetch_even_one_message() {
 }
 
 #[test]
-fn a_neighbor_is_left_behind_beyond_a_quarter_of_the_window_if_it_skips_or_a_log_has_the_rest() {
-    for (config, log_size, count, is_left_behind) in [
-        (skipping(), 0, 4, false),
-        (skipping(), 0, 5, true),
-        (skipping(), 0, 40, true),
-        (defaults(), 0, 5, false),
-        (defaults(), 64 * MIB, 4, false),
-        (defaults(), 64 * MIB, 5, true),
-        (defaults(), 64 * MIB, 15, true),
-        (defaults(), 64 * MIB, 16, false),
-    ] {
-        let backlog = lagging(&config, log_size, count);
-        assert_eq!([FAST, SLOW].map(|peer| backlog.is_left_behind(&peer)), [false, is_left_behind], "{count} MiB");
-    }
-    for (lead, is_left_behind) in [(4, false), (5, true)] {
-        let mut backlog = empty(&skipping(), 0);
-        for number in 0..10 {
-            backlog.push(0, BUSY, number, costing(MIB));
-        }
-        backlog.acknowledge(0, &FAST, BUSY, lead);
-        assert_eq!(backlog.is_left_behind(&SLOW), is_left_behind);
-    }
-}
-
-#[test]
 fn nothing_is_retained_for_the_author_or_for_a_neighbor_that_is_ahead() {
     let mut backlog = empty(&defaults(), 0);
-    backlog.add_neighbor(BUSY.author);
+    backlog.add_neighbor(BUSY.author, Retained::All);
     backlog.acknowledge(0, &FAST, BUSY, 2);
     for number in 0..4 {
         backlog.push(0, BUSY, number, costing(KIB));
@@ -295,4 +275,20 @@ fn it_runs_each_tick_only_beyond_256_kib_or_while_a_flow_may_change() {
     backlog.acknowledge(0, &SLOW, BUSY, 257);
     backlog.acknowledge(0, &FAST, BUSY, 257);
     assert_eq!(backlog.interval(), None);
+}
+
+#[test]
+fn for_a_neighbor_without_haves_a_transfer_settles_all_before_the_next_payload() {
+    let mut backlog = Backlog::new(&defaults(), 0);
+    backlog.add_neighbor(SLOW, Retained::Payloads);
+    let detached = |number: u64| Detached { root: [number as u8; 32], length: 9 };
+    for number in 0..5 {
+        let large = Stored::new(&envelope(BUSY, number, true, &detached(number).to_bytes()), &zeros(9), false);
+        backlog.push(0, BUSY, number, if number % 2 == 1 { large } else { costing(KIB) });
+    }
+    assert_eq!(backlog.held_for(&SLOW, &BUSY), span(1, 5));
+    assert_eq!(
+        [1, 2, 3].map(|number| backlog.after_payload(&SLOW, &detached(number))),
+        [Some((BUSY, 3)), None, Some((BUSY, 5))]
+    );
 }

@@ -118,7 +118,7 @@ fn nothing_is_retained_for_a_leaf_until_it_reads() {
         node.set_neighbor(2, true).input(|replica| replica.set_kind(peer(2), NeighborKind::Leaf));
         node.reconcile(2, PLAIN).input(|replica| replica.set_kind(peer(2), kind));
         node.publish(0);
-        let (retained, _) = node.replica.read_backlog(&peer(2), &mut [(own(), Ranges::of(0, 1))].into());
+        let retained = node.replica.read_backlog(&peer(2), &mut [(own(), Ranges::of(0, 1))].into());
         assert_eq!(!retained.is_empty(), is_retained);
     }
 }

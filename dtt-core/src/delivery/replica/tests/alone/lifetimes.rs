@@ -58,7 +58,7 @@ fn an_idle_node_drops_its_backlog_for_a_silent_neighbor_after_two_minutes() {
     node.publish(0);
     for (now, retained) in [(119_000, 1), (240_000, 0)] {
         let mut wanted = BTreeMap::from([(session(0), span(0, 1))]);
-        let (messages, _) = node.until(now).replica.read_backlog(&peer(1), &mut wanted);
+        let messages = node.until(now).replica.read_backlog(&peer(1), &mut wanted);
         assert_eq!(messages.len(), retained);
     }
 }
