@@ -133,7 +133,7 @@ async def member(options: dict[str, Any]) -> None:
                         await asyncio.sleep(0.1)
                     tell(response=(await topic.request(named[0], said["request"].encode(), PATIENCE)).decode())
                 elif isinstance(said, int):
-                    await topic.broadcast(bytes(said % 251 for _ in range(said)))
+                    await topic.broadcast(bytes([said % 251]) * said)
                 else:
                     await topic.broadcast(said.encode())
             for task in (hearing, *watching):
@@ -236,6 +236,21 @@ def both_ways(one: str, other: str, bootstrap: str, protocol: str = "v2") -> Non
         bob.hears(["from ann", as_heard(700_000)])
     ann.ends()
     bob.ends()
+
+
+def many_payloads(one: str, other: str, bootstrap: str) -> None:
+    """They exceed every cache, so the author has to wait for its reader, with or without Haves."""
+    ann = Member(one, bootstrap=bootstrap, first=True)
+    ann.ready()
+    bob = Member(other, bootstrap=bootstrap)
+    bob.ready()
+    ann.joined()
+    ann.says("first")
+    bob.hears(["first"])
+    sizes = range(1_000_000, 1_000_040)
+    for size in sizes:
+        ann.says(size)
+    bob.hears(["first", *map(as_heard, sizes)])
 
 
 def version_1(one: str, other: str, bootstrap: str) -> None:
@@ -666,7 +681,7 @@ def one_swarm(oldest: str, *rest: str) -> None:
 PAIRS: dict[str, list[Callable[..., None]]] = {
     "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
     "3bf6ea1": [repair_and_history, stored, log_to_log, request_to_any],
-    "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any],
+    "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, many_payloads],
     "ffc4d814": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, managed_topic, removed_writers],
     "7d65a64c": [
         repair_and_history,
@@ -681,6 +696,7 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
         jobs,
         filtered_leaf,
         refreshed_key,
+        many_payloads,
     ],
 }
 PAIRS["80433a76"] = [both_ways, two_keepers, *PAIRS["7d65a64c"]]
