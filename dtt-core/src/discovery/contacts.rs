@@ -1,6 +1,7 @@
 //! Having a neighbor does not mean having reached the topic. A node's *contacts* are the members of its ticket and the keepers that it
 //! knows. It redials them while no neighbor is a full member, while no member of its ticket has ever answered, or while all those keepers
-//! are unreachable. A leaf also redials the keepers while none of them is its host, and a full member each unreachable keeper of its ticket.
+//! are unreachable. A leaf also redials the keepers while none of them is its host, and a full member each unreachable keeper of
+//! its ticket.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

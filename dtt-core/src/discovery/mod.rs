@@ -1,7 +1,7 @@
 //! How a topic finds members, and how they find it.
 //!
-//! It owns the topic's DHT records, contacts, cached peers, multicast DNS and unanswered joins, and explains why a topic is isolated. `proto` is the
-//! state machine, and `driver` runs it.
+//! It owns the topic's DHT records, contacts, cached peers, multicast DNS and unanswered joins, and explains why a topic is isolated.
+//! `proto` is the state machine, and `driver` runs it.
 
 #[cfg(feature = "net")]
 mod announce;

@@ -287,11 +287,8 @@ impl Backlog {
     /// Whether a neighbor that is waited for may have to fetch messages of a session.
     pub(super) fn is_fetched(&self, now: Millis, id: &SessionId) -> bool {
         self.queues.get(id).is_some_and(|queue| {
-            let lag = if self.waits {
-                self.awaited_lag(now, queue)
-            } else {
-                self.least_lag(now, queue).max(self.least_gossip_lag(now, queue))
-            };
+            let of_fastest = self.least_lag(now, queue).max(self.least_gossip_lag(now, queue));
+            let lag = if self.waits { self.awaited_lag(now, queue).max(of_fastest) } else { of_fastest };
             lag > 0 && (queue.may_be_skipped || self.neighbors.values().any(|it| it.flow == Flow::Fetching))
         })
     }

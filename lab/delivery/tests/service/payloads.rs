@@ -282,3 +282,17 @@ fn a_payload_crosses_a_slow_uplink_once() {
         }
     });
 }
+
+#[test]
+fn a_closing_author_waits_for_its_only_neighbor_however_slow_the_download_is() {
+    simulate(async |mut world| {
+        let ([reader], mut machine) = (world.swarm().await, Machine::new(&mut world));
+        machine.close_timeout = seconds(200.0);
+        let author = machine.start().await.meet(&reader).await;
+        machine.set_rate(16_000);
+        author.publish(numbered(0..1, 1_000_000)).await;
+        assert_within(millis(author.close(false)).await, 60_000..70_000);
+        author.kill();
+        receives(&mut reader.topic.subscribe(), 0..1).await;
+    });
+}
