@@ -226,7 +226,7 @@ fn a_slow_dashboard_does_not_keep_a_keeper_from_taking_a_cameras_payloads() {
     });
 }
 
-/// It is more than any cache holds, and the neighbor has not said yet that it sends Haves.
+/// It is more than any cache holds.
 #[test]
 fn a_burst_of_payloads_at_the_join_loses_none() {
     simulate(async |mut world| {
