@@ -194,7 +194,12 @@ impl Faulty {
             Records(records) if self.tells(VALUE, 0.5) => vec![Records(self.forged_values(&records))],
             _ if !self.tells(CLAIM, 0.2) => return None,
             Update::Status(_) => {
-                vec![Update::Status(Status { role: Role::Keeper, is_full: random(), digest: Some(random()), coverage: None })]
+                vec![Update::Status(Status {
+                    role: Role::Keeper,
+                    is_full: random(),
+                    digest: Some(random()),
+                    coverage: None,
+                })]
             }
             Offers(writes) => vec![Offers(writes.iter().map(|(key, _)| invented(*key)).collect())],
             Acks(writes) => vec![Acks(writes.iter().map(|(key, _)| invented(*key)).collect())],
