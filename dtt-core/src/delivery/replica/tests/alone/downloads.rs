@@ -118,7 +118,7 @@ fn a_have_offers_only_the_messages_whose_payloads_memory_holds() {
 fn payloads_are_retained_for_a_neighbor_that_has_not_responded_yet() {
     let (mut node, id) = (Node::alone(defaults(), None), session(0));
     node.set_neighbor(1, true);
-    let message = crate::store::Stored { payload: Some(zeros(12 * MIB)), ..stored(id, 0) };
+    let message = crate::store::Stored { payload: Some(vec![0; 12 * MIB].into()), ..stored(id, 0) };
     node.input(|replica| replica.publish(id, 0, message));
     assert!(!node.replica.may_publish());
 }
