@@ -118,6 +118,12 @@ def test_the_bot_answers_a_line_of_the_chat(testnet: dtt.Testnet) -> None:
     assert (answer.nick, answer.text.isdigit()) == ("bot", True), answer
 
 
+def test_the_file_transfer_ends_with_an_equal_copy(testnet: dtt.Testnet) -> None:
+    process = start(testnet, (ROOT / "examples/python/file_transfer.py").read_text())
+    output, errors = process.communicate(timeout=2 * PATIENCE)
+    assert (process.returncode, output.splitlines()[-1:], errors) == (0, ["True"], ""), output
+
+
 @pytest.mark.parametrize(("name", "source"), blocks(SELF_CONTAINED), ids=[name for name, _ in blocks(SELF_CONTAINED)])
 def test_a_program_prints_what_the_page_says(testnet: dtt.Testnet, name: str, source: str) -> None:
     process = start(testnet, source)
