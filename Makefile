@@ -64,7 +64,7 @@ testnet: ## A DHT on loopback for other processes, until Ctrl-D; its first line 
 	@$(BUILD) --quiet --bin dtt-testnet
 	@$(BIN)/dtt-testnet
 
-demo-all: ## The same with a peer in every language whose tests have run
+demo-all: ## The demo with a peer in every language whose tests have run
 	@tools/need cargo cc
 	@$(BUILD) $(PROGRAMS)
 	@tools/demo $(BIN) all
@@ -139,7 +139,7 @@ simulate: ## Whole nodes in virtual time, with faults by a seed, checked against
 
 RULES = dtt
 
-sim: ## Up to 10,000 simulated nodes: tables and plots in target/sim. SCENARIOS= names some; RULES=all compares with protocol version 1 and the peer
+sim: ## Up to 10,000 simulated nodes: tables and plots in target/sim. SCENARIOS= names some; RULES=all compares with protocol version 1 and distributed-topic-tracker
 	@tools/need cargo cc
 	@$(BUILD) $(OPTIMIZED) --bin dtt-lab-sim
 	@$(BIN)/dtt-lab-sim $(if $(filter all,$(RULES)),,--rules $(RULES)) $(SCENARIOS)
@@ -148,7 +148,7 @@ netlab: ## Real nodes in bad networks, each kind of fault once; SCENARIOS=all, o
 	@tools/need cargo cc ip nft
 	@tools/lab/netlab $(SCENARIOS)
 
-interop: ## Live swarms with the peer implementation in network namespaces (root)
+interop: ## Live swarms with distributed-topic-tracker in network namespaces (root)
 	@tools/need cargo cc ip
 	@$(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
 

@@ -136,7 +136,7 @@ class Chat:
         match event:
             case dtt.Received():
                 line = self.hear(event.content)
-                assert event.sent_at, "it is a private topic"
+                assert event.sent_at, "protocol version 2 dates every message"
                 if not is_old:
                     print(f"{event.sent_at.astimezone():%d %b %H:%M} {line}" if event.replayed else line)
             case dtt.MemberJoined(member):

@@ -104,8 +104,8 @@ impl World<'_> {
         self.network.start + deliveries.map(|(at, _)| *at).max().unwrap_or_default()
     }
 
-    /// logs.md, on a log that has lost its list: "Choose a member that knows of every removal", and "use a ticket that has the member's
-    /// address". If that member is behind a NAT, "let that member dial the node".
+    /// logs.md, on a log that has lost its list: "choose a member that knows of every removal", and "use a ticket with its address".
+    /// If that member is behind a NAT, "let it dial the node".
     fn supply_list(&mut self) {
         let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
         let Some(owner) = open(0).filter(|(_, topic)| topic.lacks_access_list()).map(|(node, _)| node.addr()) else {
@@ -129,7 +129,7 @@ impl World<'_> {
         }
     }
 
-    /// logs.md: "If the node can reach the owner, it fetches the list from the owner". The simulated network cannot look up an address.
+    /// logs.md: "A node that can reach the owner fetches the list automatically". The simulated network cannot look up an address.
     fn supply_owners_address(&mut self) {
         let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
         let Some((owner, _)) = open(0) else { return };
