@@ -14,6 +14,9 @@ theme:
   # Otherwise every page loads fonts from Google.
   font: false
   features: [navigation.sections, content.code.copy, search.highlight]
+plugins:
+  # Words also end at punctuation, so that "outbox" finds `log.outbox` and `outbox=True`.
+  - search: {separator: '[\s\-,:=()/"]+|\.(?!\d)'}
 extra_css: [manual.css]
 markdown_extensions:
   - pymdownx.highlight
