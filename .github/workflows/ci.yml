@@ -26,8 +26,8 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.10"
-      # The toolchain of rust-toolchain.toml, before the cache takes its version for a key.
-      - run: rustup toolchain install
+      # The least version that the README allows, before the cache takes the version for a key.
+      - run: rustup toolchain install 1.91 --profile minimal --no-self-update && rustup default 1.91
       - uses: Swatinem/rust-cache@v2
       - run: make demo
       - run: make test

@@ -31,7 +31,7 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           echo "CARGO_TARGET_DIR=$GITHUB_WORKSPACE/target" >>"$GITHUB_ENV"
           apt-get update -q
-          rustup toolchain install
+          rustup component add clippy rustfmt
       # Debian's Go and Node.js are too old.
       - uses: actions/setup-go@v6
         with:
