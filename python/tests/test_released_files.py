@@ -29,10 +29,10 @@ KEYS = {"owner": 1, "writer": 2, "reader": 3}
 KEEP_DAYS = 36500
 #: Release 5 kept a log's access list in files beside it.
 with_access_files = pytest.mark.parametrize("folder", ["ffc4d814"], indirect=True)
-with_values = pytest.mark.parametrize("folder", ["7d65a64c", "80433a76"], indirect=True)
+with_values = pytest.mark.parametrize("folder", ["7d65a64c", "80433a76", "b5c4cdb8"], indirect=True)
 
 
-@pytest.fixture(params=["ffc4d814", "7d65a64c", "80433a76"])
+@pytest.fixture(params=["ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8"])
 def folder(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """A copy of a release's data, since opening the files may change them."""
     return Path(shutil.copytree(RELEASED / request.param / "data", tmp_path / "data"))
