@@ -462,7 +462,7 @@ func WithLogKeep(value time.Duration) TopicOption {
 }
 
 // WithLogSize sets the option `log.size`. The size limit of this topic's log, in bytes. Beyond it the oldest messages
-// are deleted, except those of authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+// are deleted, except those of authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
 func WithLogSize(value int64) TopicOption {
 	return setting{"log.size", strconv.FormatInt(value, 10)}.ofTopic()
 }

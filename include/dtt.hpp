@@ -761,7 +761,7 @@ public:
     // member. Default: 90d. Limits: 1s to 36500d.
     config &log_keep(duration value) { return set("log.keep", detail::time(value)); }
     // The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-    // authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+    // authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
     // How long a join waits for another process that has the log open, such as the worker that this one replaces.
     // Default: 0s.

@@ -209,7 +209,7 @@ export interface LogOptions {
   keep?: Duration;
   /**
    * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of authors
-   * with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+   * with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
    */
   size?: Size;
   /**

@@ -9,6 +9,7 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+import logging
 import os
 import re
 import sys
@@ -179,6 +180,9 @@ class NodeBase(NodeNames, Options):
         changes: dict[str, Any] = {}
         for key, value in _dtt.parse_options(well_formed("text", text)).items():
             _add(changes, _path(key), value)
+        # The engine's log reaches Python only from the first node on.
+        for warning in _dtt.ambiguous_options(text).values():
+            logging.getLogger("dtt.node").warning(warning)
         return cast("Self", _replaced(self, changes))
 
     @classmethod

@@ -186,7 +186,7 @@ class LogConfig(Options, prefix="log."):
     member. Limits: 1s to 36500d."""
     size: int = 268435456
     """The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-    authors with few messages. Limits: 1 to 4095MiB."""
+    authors with few messages. Limits: 1B to 4095MiB."""
     lock_wait: Duration = 0.0
     """How long a join waits for another process that has the log open, such as the worker that this one replaces."""
     outbox: bool = False

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from dtt import _dtt, _wait
-from dtt._checks import Bytes, count
+from dtt._checks import Bytes, count, repr_without_tokens
 from dtt._dtt import NodeId, Ticket, TopicId
 from dtt._options import DhtConfig, Protocol
 from dtt._rotation import SecretRotation, handle
@@ -27,6 +27,9 @@ class SlotRecord:
     """The 32-byte hashes of the last five messages that its publisher received."""
     addresses: tuple[str, ...]
     """Where its publisher can be reached: relay URLs and socket addresses."""
+
+    def __repr__(self) -> str:
+        return repr_without_tokens(self)
 
 
 @dataclass(frozen=True)

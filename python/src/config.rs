@@ -1,6 +1,6 @@
 //! Turns the frozen dataclasses of `dtt._options` into the engine's options, by the keys of the engine's table.
 
-use std::{path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use dtt_core::{
     DhtConfig, NodeConfig, Testnet, TopicConfig,
@@ -29,6 +29,8 @@ fn set(options: &mut Options, row: &Row, value: &Bound<'_, PyAny>) -> PyResult<(
         Kind::Flag if is_bool => value.extract::<bool>()?.to_string(),
         Kind::Flag => return Err(wrong("bool")),
         Kind::Port if value.is_none() => "default".to_owned(),
+        // Without its unit, a small size would cause a warning each time that the options are copied.
+        Kind::Size if value.is_exact_instance_of::<PyInt>() && value.extract::<u32>().is_ok() => format!("{value}B"),
         Kind::Count | Kind::Size | Kind::Port if !is_bool && value.is_instance_of::<PyInt>() => {
             value.str()?.to_string()
         }
@@ -42,6 +44,7 @@ fn set(options: &mut Options, row: &Row, value: &Bound<'_, PyAny>) -> PyResult<(
         Kind::Relays if value.is_instance_of::<PyString>() => {
             let word = value.cast::<PyString>()?.to_cow()?;
             if !matches!(&*word, "default" | "disabled") {
+                let word = dtt_core::redact_tokens(&word);
                 let problem = format!("{word:.100?} is given, \"default\", \"disabled\" or a list of URLs is possible");
                 return Err(Fault::argument(row.key, problem).into());
             }
@@ -126,9 +129,28 @@ fn value<'py>(py: Python<'py>, row: &Row, text: &str) -> PyResult<Bound<'py, PyA
 #[pyfunction]
 pub(crate) fn check_option<'py>(key: &str, value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
     let row = options::row(key).map_err(Fault::from)?;
+    self::value(value.py(), row, &show_option(key, value)?)
+}
+
+/// An option's value as text.
+#[pyfunction]
+pub(crate) fn show_option(key: &str, value: &Bound<'_, PyAny>) -> PyResult<String> {
+    let row = options::row(key).map_err(Fault::from)?;
     let mut options = Options::new();
     set(&mut options, row, value)?;
-    self::value(value.py(), row, options.get(key).map_err(Fault::from)?)
+    Ok(options.get(key).map_err(Fault::from)?.to_owned())
+}
+
+/// The seconds of a time with its unit.
+#[pyfunction]
+pub(crate) fn parse_time(text: &str) -> Option<f64> {
+    options::parse_time(text).map(|time| time.as_secs_f64())
+}
+
+/// The keys that a text of options sets in an ambiguous spelling, each with its warning.
+#[pyfunction]
+pub(crate) fn ambiguous_options(text: &str) -> PyResult<BTreeMap<String, String>> {
+    Ok(Options::new().set_all_quietly(text).map_err(Fault::from)?)
 }
 
 /// Reads `key=value` with commas between them. Returns a dictionary of the options that are set, in the order of the
@@ -136,7 +158,7 @@ pub(crate) fn check_option<'py>(key: &str, value: &Bound<'py, PyAny>) -> PyResul
 #[pyfunction]
 pub(crate) fn parse_options<'py>(py: Python<'py>, text: &str) -> PyResult<Bound<'py, PyDict>> {
     let mut options = Options::new();
-    options.set_all(text).map_err(Fault::from)?;
+    options.set_all_quietly(text).map_err(Fault::from)?;
     let found = PyDict::new(py);
     for (row, text) in options.iter() {
         found.set_item(row.key, value(py, row, text)?)?;

@@ -42,8 +42,8 @@ mod _dtt {
     use super::call::Call;
     #[pymodule_export]
     use super::config::{
-        check_option, default_topic_config, is_node_option, option_keys, parse_options, show_node_options,
-        show_topic_config, testnet_request_timeout,
+        ambiguous_options, check_option, default_topic_config, is_node_option, option_keys, parse_options, parse_time,
+        show_node_options, show_option, show_topic_config, testnet_request_timeout,
     };
     #[pymodule_export]
     use super::diagnosis::diagnose;

@@ -23,6 +23,7 @@ class Machine:
         self._folder, self._port = folder, free_port()
         environment = os.environ | {
             "PATH": f"{programs}:{os.environ['PATH']}",
+            "HOME": str(folder),
             "XDG_STATE_HOME": str(folder),
             "DTT_CONFIG": "lan=false,bind_addresses=127.0.0.1:0",
         }

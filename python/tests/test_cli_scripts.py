@@ -93,6 +93,8 @@ def announced(service: subprocess.Popen[bytes]) -> dtt.NodeId:
     assert service.stderr is not None
     line = service.stderr.readline().decode()
     assert " as " in line, line
+    if "keeping" in line and "--http" not in str(service.args):
+        assert b"the limits of each topic" in service.stderr.readline()
     return dtt.NodeId(line.split()[-1])
 
 

@@ -1,12 +1,34 @@
 use std::{path::PathBuf, time::Duration};
 
-use super::{settings::settings, table::Limits};
+use super::{
+    settings::settings,
+    table::{Limits, number_before, parse_size},
+};
 
 /// A hundred years are forever.
 const KEEP: Limits = Limits::Time(Duration::from_secs(1), Duration::from_secs(36_500 * 24 * 3600));
 /// The number fits into 32 bits, so that it fits everywhere.
 const SIZE: Limits = Limits::Size(1, 4095 << 20);
 const LOCK_WAIT: Limits = Limits::Time(Duration::ZERO, Duration::from_secs(24 * 3600));
+/// A smaller `log.size` without a unit would also be within the limits as MiB.
+const LEAST_BARE_SIZE: u64 = 4096;
+
+/// A warning with both readings, if an option's valid text may be meant as a much higher limit.
+pub(crate) fn ambiguous_limit(key: &str, text: &str) -> Option<String> {
+    match key {
+        "log.keep" => {
+            let count = number_before(text, "m")?;
+            Some(format!(
+                "{key}: {count}m means {count} minutes, not {count} months; write {count}min, or a number of days"
+            ))
+        }
+        "log.size" if parse_size(text)? < LEAST_BARE_SIZE => {
+            let count = number_before(text, "")?;
+            Some(format!("{key}: {count} means {count} bytes, not {count} MiB; write {count}B or {count}MiB"))
+        }
+        _ => None,
+    }
+}
 
 settings! {
     /// The log, which stores a topic's messages on disk. Protocol version 1 has none.

@@ -69,10 +69,38 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         self.flush()?;
         // `set` refuses an unknown key, and suggests the nearest one.
         let Some(row) = self.row(key) else { return (self.set)(&key.to_ascii_lowercase(), text).map(|()| None) };
+        // Without the quote, the bracket may be a part of a key or of an IPv6 address.
+        if is_list(row)
+            && let Some(entries) = text.trim_start().strip_prefix('[')
+            && after_quote(entries).is_some()
+        {
+            return self.bracketed_list(row, entries);
+        }
         let item = self.item(row, text)?;
         let value = if row.kind == Kind::Path { path(row, &item)? } else { normalized(row, item.text) };
         self.current = Some((row, value));
         Ok(item.rest)
+    }
+
+    /// Reads a list as JSON and TOML write it, from behind its opening bracket. Returns the rest of the line.
+    fn bracketed_list<'t>(&mut self, row: &'a Row, mut text: &'t str) -> Result<Option<&'t str>> {
+        let malformed = || Error::argument(row.key, r#"a list in brackets has to be on one line, as ["a", "b"]"#);
+        let mut entries = Vec::new();
+
+        while let Some((quoted, close)) = after_quote(text) {
+            let (entry, rest) = quoted.split_once(close).ok_or_else(malformed)?;
+            entries.push(entry);
+            text = rest.trim_start().strip_prefix(',').unwrap_or(rest);
+        }
+
+        let after_list = text.trim_start().strip_prefix(']').ok_or_else(malformed)?;
+        let (stray, rest) = self.split(after_list);
+        if !stray.is_empty() {
+            return Err(malformed());
+        }
+
+        self.current = Some((row, entries.join(",")));
+        Ok(rest)
     }
 
     /// Adds an item without a key to the option before it. Returns the rest of the line.
@@ -110,9 +138,7 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
     }
 
     fn item<'t>(&self, row: &Row, text: &'t str) -> Result<Item<'t>> {
-        if let Some((quoted, close)) =
-            QUOTES.iter().find_map(|(open, close)| Some((text.trim_start().strip_prefix(*open)?, *close)))
-        {
+        if let Some((quoted, close)) = after_quote(text) {
             let item = quoted.match_indices(close).find_map(|(end, quote)| {
                 let (between, rest) = self.split(&quoted[end + quote.len()..]);
                 between.is_empty().then_some(Item { text: &quoted[..end], is_quoted: true, rest })
@@ -150,6 +176,11 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         let key = key.bytes().map(|byte| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() });
         self.rows.iter().find(|row| row.key.bytes().eq(key.clone()))
     }
+}
+
+/// What follows an opening quote, and the quote that closes it.
+fn after_quote(text: &str) -> Option<(&str, char)> {
+    QUOTES.iter().find_map(|(open, close)| Some((text.trim_start().strip_prefix(*open)?, *close)))
 }
 
 fn is_key_like(text: &str) -> bool {

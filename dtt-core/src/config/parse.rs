@@ -38,7 +38,14 @@ pub(crate) fn relay(text: &str) -> Result<RelayUrl, String> {
     let url: Option<RelayUrl> = text.parse().ok();
     let url = url.filter(|url| matches!(url.scheme(), "https" | "http") && url.host().is_some());
     let problem = "is not an https or http URL with a host; write https://relay.example, default or disabled";
-    url.ok_or_else(|| format!("{} {problem}", shown(text)))
+    let url = url.ok_or_else(|| format!("{} {problem}", shown(text)))?;
+
+    // A second URL would become a part of the first one's path or token.
+    if let Some((first, _)) = text.trim().split_once(char::is_whitespace) {
+        return Err(format!("white space follows {}; write a comma between URLs, or %20 within one", shown(first)));
+    }
+
+    Ok(url)
 }
 
 /// The URL of an HTTP proxy.

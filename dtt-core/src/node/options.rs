@@ -27,7 +27,7 @@ use crate::{
         redaction::redact_tokens,
     },
     config::{
-        TopicConfig,
+        TopicConfig, ambiguous_limit,
         table::{DEFAULT, Group, WORDS, joined},
     },
 };
@@ -46,18 +46,26 @@ pub fn rows() -> &'static [Row] {
     &ROWS
 }
 
-/// The row of a key. The error names the nearest key.
+/// The row of a key. The error names similar keys.
 pub fn row(key: &str) -> Result<&'static Row> {
     rows().iter().find(|row| row.key == key).ok_or_else(|| {
         let nearest = nearest_keys(key).join(" or ");
-        Error::argument("options", format!("{} is not an option; did you mean {nearest}?", shown(key)))
+        let hint = if nearest.is_empty() { String::new() } else { format!("; did you mean {nearest}?") };
+        Error::argument("options", format!("{} is not an option{hint}", shown(key)))
     })
 }
 
-/// The keys of this name in any group. If there are none, the key with the most similar spelling.
+/// The keys of this name in any group. If there are none, the key with the most similar spelling, unless most of it differs.
 fn nearest_keys(key: &str) -> Vec<&'static str> {
     let key = key.to_ascii_lowercase().replace('-', "_");
-    let namesakes: Vec<_> = rows().iter().filter(|row| row.name() == key).map(|row| row.key).collect();
+    // Most people mean the node's own port, which has no option of that name.
+    if key == "port" {
+        return vec!["bind_addresses", "dht.port"];
+    }
+
+    let with_dot = rows().iter().filter(|row| row.key.replace('.', "_") == key.replace('.', "_"));
+    let in_group = rows().iter().filter(|row| row.name() == key && row.key != key);
+    let namesakes: Vec<_> = with_dot.chain(in_group).map(|row| row.key).collect();
     if !namesakes.is_empty() {
         return namesakes;
     }
@@ -65,7 +73,8 @@ fn nearest_keys(key: &str) -> Vec<&'static str> {
         let whole = strsim::damerau_levenshtein(&key, row.key);
         if key.contains('.') { whole } else { whole.min(strsim::damerau_levenshtein(&key, row.name())) }
     };
-    Vec::from_iter(rows().iter().min_by_key(|row| (distance(row), row.key)).map(|row| row.key))
+    let nearest = rows().iter().min_by_key(|row| (distance(row), row.key));
+    Vec::from_iter(nearest.filter(|row| 2 * distance(row) < key.len()).map(|row| row.key))
 }
 
 /// A layer of options. Unset ones are inherited: by a topic from its node, and by a node from the defaults.
@@ -103,8 +112,19 @@ impl Options {
 
     /// Sets an option by its key. The word `default` sets it to its default.
     ///
-    /// What is wrong with the text is told at once. What concerns several options is checked when they are used.
+    /// What is wrong with the text is told at once. What concerns several options is checked when they are used. An ambiguous
+    /// limit of the log, such as `log.keep=6m`, causes a warning.
     pub fn set(&mut self, key: &str, text: &str) -> Result<()> {
+        self.set_quietly(key, text)?;
+
+        if let Some(warning) = ambiguous_limit(key, text) {
+            warn(&warning);
+        }
+
+        Ok(())
+    }
+
+    fn set_quietly(&mut self, key: &str, text: &str) -> Result<()> {
         let row = row(key)?;
         let text = if text == DEFAULT { row.default } else { text };
         let mut scratch = Root::default();
@@ -136,10 +156,29 @@ impl Options {
     /// it, as in `dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,event_capacity=64`. A text with a line end is read as a file:
     /// it may have comments, and errors name their line. `docs/options.md` has the syntax. If one option is wrong, none is set.
     pub fn set_all(&mut self, text: &str) -> Result<()> {
-        let mut changed = self.clone();
-        crate::config::option_text::parse(text, rows(), |key, value| changed.set(key, value))?;
-        *self = changed;
+        for warning in self.set_all_quietly(text)?.values() {
+            warn(warning);
+        }
+
         Ok(())
+    }
+
+    /// [`Options::set_all`], which returns its warnings by their keys. For `dtt keep`, and not a part of the API.
+    #[doc(hidden)]
+    pub fn set_all_quietly(&mut self, text: &str) -> Result<BTreeMap<String, String>> {
+        let mut changed = self.clone();
+        let mut warnings = BTreeMap::new();
+
+        crate::config::option_text::parse(text, rows(), |key, value| {
+            match ambiguous_limit(key, value) {
+                Some(warning) => warnings.insert(key.to_owned(), warning),
+                None => warnings.remove(key),
+            };
+            changed.set_quietly(key, value)
+        })?;
+
+        *self = changed;
+        Ok(warnings)
     }
 
     /// An option as text: what it was set to, or its default.
@@ -205,6 +244,12 @@ impl Options {
             let _ = config.set(row.key, text);
         }
     }
+}
+
+#[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "such a build has no diagnostic log"))]
+fn warn(warning: &str) {
+    #[cfg(feature = "net")]
+    tracing::warn!(target: "dtt::node", "{warning}");
 }
 
 fn place(row: &'static Row) -> usize {

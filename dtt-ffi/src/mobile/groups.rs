@@ -374,7 +374,7 @@ pub struct LogConfig {
     #[uniffi(default = None)]
     pub keep: Option<Millis>,
     /// The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-    /// authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+    /// authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
     /// How long a join waits for another process that has the log open, such as the worker that this one replaces.

@@ -16,6 +16,9 @@ READ_TIMEOUT = 0.1
 class Console(Protocol):
     """A job uses no stream directly, since it may run in the holder's process."""
 
+    safe_count: int
+    """How many messages from the beginning of the input would outlive the command. The job keeps it current."""
+
     def read(self, limit: int) -> list[bytes] | None:
         """The next messages of the input, of up to ``limit`` bytes each. The list is empty if the input blocks, and
         None stands for its end."""
@@ -42,6 +45,9 @@ class Terminal:
         self._batches: queue.Queue[list[bytes] | None] = queue.Queue(1)
         self._reader: threading.Thread | None = None
         self._next: list[bytes] | None = None if source is None else []
+        self.safe_count = 0
+        #: How many messages were taken from the input, including those that no job has got yet.
+        self.read_count = 0
         #: What has ended the input. The messages before it are still sent.
         self.input_error: Exception | None = None
 
@@ -85,6 +91,7 @@ class Terminal:
     def _read(self, source: argparse.Namespace, limit: int) -> None:
         try:
             for batch in _content.lines(limit) if source.lines else [[_content.whole(source, limit)]]:
+                self.read_count += len(batch)
                 self._batches.put(batch)
         except Exception as error:
             self.input_error = error

@@ -16,8 +16,8 @@ from dtt.cli._peek import printable
 
 class _Formatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
-        """The engine has removed tokens. A path may still have a ticket, and a peer's text may control the terminal."""
-        return printable(_files.without_tickets(super().format(record)))
+        """A path may have a ticket, and a peer's text may control the terminal."""
+        return printable(_files.without_secrets(super().format(record)))
 
 
 class _Handler(logging.Handler):

@@ -19,6 +19,9 @@ MARKS = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_
 #: The beginning of a ticket, with as many characters as every ticket has, and whatever follows of it.
 A_TICKET = re.compile("dtt[a-z2-7]{63,}", re.IGNORECASE)
 
+#: The token in a relay's URL.
+_A_TOKEN = re.compile(r'(?<=token=)[^&"\s]+', re.IGNORECASE)
+
 
 def encoding(beginning: bytes) -> tuple[str, int]:
     """The encoding of a text that begins like this, and how many bytes its mark has."""
@@ -59,12 +62,12 @@ def hidden(text: str) -> str | None:
 
 def shown(path: str | Path) -> str:
     """A path for a message. A Windows line end from a script, for example, would otherwise break the message's line."""
-    return without_tickets(str(path) if str(path).isprintable() else repr(str(path)))
+    return without_secrets(str(path) if str(path).isprintable() else repr(str(path)))
 
 
-def without_tickets(message: str) -> str:
-    """A message that may quote a ticket which somebody gave in the wrong place. Error output often ends up in logs."""
-    return A_TICKET.sub("<a ticket>", message)
+def without_secrets(message: str) -> str:
+    """A message that may quote a ticket or a relay's token. Error output often ends up in logs."""
+    return _A_TOKEN.sub("***", A_TICKET.sub("<a ticket>", message))
 
 
 def identity(path: str | os.PathLike[str]) -> list[object]:

@@ -27,7 +27,7 @@ def parse(text: str) -> dtt.NodeId:
     bare = _visible(text).strip(_options.AROUND).lower()
     # Word processors replace a hyphen with a dash.
     digits, *checksum = re.split("[-\u2010-\u2015]", bare, maxsplit=1)
-    shown = repr(_files.without_tickets(bare)[:SHOWN])
+    shown = repr(_files.without_secrets(bare)[:SHOWN])
     try:
         key = dtt.NodeId(digits)
     except ValueError:

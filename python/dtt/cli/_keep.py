@@ -11,7 +11,7 @@ from pathlib import Path
 
 import dtt
 from dtt import blocking
-from dtt.cli import REFUSED, Failed, _files, _health, _ids, _options, _session
+from dtt.cli import REFUSED, Failed, _files, _health, _ids, _limits, _options, _session
 from dtt.cli._control.record import Subject
 from dtt.cli._health import Served
 from dtt.cli._peek import printable
@@ -53,11 +53,13 @@ def run(options: argparse.Namespace) -> int:
             url = stack.enter_context(_metrics.serving(options.http, node, lambda: holder.topics))
         keeper = _Keeper(node, folder, options, admins)
         keeper.start(files)
+        _limits.save(folder, config)
         holder.offer(node, keeper.served())
         count = len(keeper.topics())
         _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {node.id}")
         if url is not None:
             _options.tell(f"serving /healthz and /metrics at {url}")
+        _options.tell(f"the limits of each topic are {' and '.join(_limits.settings(config))}")
         while keeper.report():
             time.sleep(POLL_INTERVAL)
             keeper.update(files.read())
@@ -202,7 +204,7 @@ def _is_due(entry: _Entry) -> bool:
 
 
 def _shown(text: str) -> str:
-    return printable(_files.without_tickets(text))
+    return printable(_files.without_secrets(text))
 
 
 def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:
@@ -210,6 +212,7 @@ def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:
     options.key_file = options.key_file or str(folder / "key")
     config = _options.node(options, state_dir=folder / "state")
     _session.require_v2(options, config)
+    config = _limits.restore(folder, options, config)
     if options.port is None:
         return config
     hosts = [address.rpartition(":")[0] for address in config.bind_addresses] or ["0.0.0.0"]

@@ -34,12 +34,15 @@ READERS = ("chat", "sub", "keep")
 #: The bytes of a node's secret key.
 KEY_BYTES = 32
 
+#: A file of more bytes is not taken for a ticket that was given as NAME.
+MAX_TICKET_FILE = 1 << 16
+
 
 class Parser(argparse.ArgumentParser):
-    """A parser whose errors quote no ticket."""
+    """A parser whose errors quote no ticket or token."""
 
     def error(self, message: str) -> NoReturn:
-        super().error(_files.without_tickets(message))
+        super().error(_files.without_secrets(message))
 
     def format_help(self) -> str:
         return _help.overview() if self.prog == "dtt" else super().format_help()
@@ -189,6 +192,12 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
     elif options.name is None:
         raise dtt.InvalidArgumentError("NAME or --ticket-file is needed")
     elif isinstance(options.name, str):
+        if options.secret_file is None and _holds_ticket(options.name):
+            path = _files.shown(options.name)
+            raise dtt.InvalidArgumentError(
+                f"NAME: the file {path} holds a ticket, but as a name it means another topic, which anybody can join; "
+                f"write --ticket-file {path}"
+            )
         tell_hidden("NAME", options.name)
         return options.name, secret(options.secret_file) or b""
     else:
@@ -196,6 +205,18 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
     if options.secret_file is not None:
         raise dtt.InvalidArgumentError("--secret-file: a ticket needs no secret")
     return found, None
+
+
+def _holds_ticket(name: str) -> bool:
+    path = os.path.expanduser(name)
+    try:
+        # Reading a pipe or a device might never end.
+        if not os.path.isfile(path) or os.path.getsize(path) > MAX_TICKET_FILE:
+            return False
+        _parse_ticket(_text(path))
+    except (OSError, ValueError):
+        return False
+    return True
 
 
 def ticket(option: str, path: str) -> dtt.Ticket:
@@ -243,16 +264,21 @@ def folder(path: str | None) -> Path | None:
 
 
 def seconds_of(unit: str) -> float:
-    """Asks the parser of options, so that flags take the same units. Any option that is a time would do."""
-    return seconds("the unit", _dtt.parse_options(f"close_timeout=1{unit}")["close_timeout"])
+    """Asks the parser of options, so that flags take the same units."""
+    length = _dtt.parse_time(f"1{unit}")
+    if length is None:
+        raise ValueError(f"{unit!r} is no unit of time")
+    return length
 
 
 def wait(text: str, least: int = 0) -> float:
     """A time in seconds, or with its unit, as options have it."""
     with_unit = re.fullmatch(r"(.*[0-9.])\s*([a-zA-Z]+)", text.strip())
     try:
-        # `nan` and `inf` are refused below, by the limits.
-        limit = float(text) if with_unit is None else float(with_unit[1]) * seconds_of(with_unit[2])
+        limit = _dtt.parse_time(text.strip())
+        if limit is None:
+            # Flags also take `.5s` and `1e3`. `nan` and `inf` are refused below, by the limits.
+            limit = float(text) if with_unit is None else float(with_unit[1]) * seconds_of(with_unit[2])
     except ValueError:
         raise argparse.ArgumentTypeError(
             f"a number of seconds is needed, or a time as 30s or 5min, not {text!r}"
@@ -387,7 +413,7 @@ def secret(path: str | None) -> bytes | None:
 
 def tell(what: str) -> None:
     """Prints a hint or an error."""
-    print(f"dtt: {_files.without_tickets(what)}", file=sys.stderr, flush=True)
+    print(f"dtt: {_files.without_secrets(what)}", file=sys.stderr, flush=True)
 
 
 def tell_hidden(where: str, text: str) -> None:
@@ -516,9 +542,20 @@ def _state_dir(kind: str) -> Path | None:
         return None
 
 
-def _with_options(config: dtt.NodeConfig, text: str) -> dtt.NodeConfig:
+def texts(options: argparse.Namespace) -> dict[str, str]:
+    """The texts of ``--config`` and then ``$DTT_CONFIG``, by their names. The file is read once, since it may be a pipe."""
+    by_source: dict[str, str] = {}
+    if options.config is not None:
+        if not hasattr(options, "config_text"):
+            options.config_text = file_text("--config", options.config)
+        by_source[f"--config {_files.shown(options.config)}"] = options.config_text
+    by_source["DTT_CONFIG"] = os.environ.get("DTT_CONFIG", "")
+
     # With a line end, even a single line is read as a file, which may have comments.
-    text += "\n"
+    return {source: f"{text}\n" for source, text in by_source.items()}
+
+
+def _with_options(config: dtt.NodeConfig, text: str) -> dtt.NodeConfig:
     given = _dtt.parse_options(text)
     for key in "state_dir", "ca_file", "log.path":
         _warn_of_variable(str(given.get(key, "")))
@@ -533,13 +570,11 @@ def _config(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) ->
     config, bootstrap = dtt.NodeConfig(**defaults), _bootstrap(options)
     if bootstrap and _is_here(bootstrap):
         config = dtt.Testnet.node_config_for(bootstrap, **defaults)
-    if options.config is not None:
-        with _names("--config", options.config):
-            config = _with_options(config, _text(options.config))
-    try:
-        config = _with_options(config, os.environ.get("DTT_CONFIG", ""))
-    except ValueError as error:
-        raise dtt.InvalidArgumentError(f"DTT_CONFIG: {error}") from None
+    for source, text in texts(options).items():
+        try:
+            config = _with_options(config, text)
+        except ValueError as error:
+            raise dtt.InvalidArgumentError(f"{source}: {error}") from None
     if not bootstrap:
         return config
     dht = dataclasses.replace(config.topics.dht, bootstrap=bootstrap)

@@ -9,7 +9,7 @@ import re
 import sys
 
 import dtt
-from dtt.cli import _options
+from dtt.cli import _files, _options
 
 
 async def run(options: argparse.Namespace) -> int:
@@ -32,12 +32,17 @@ def _as_json(slot: dtt.Slot) -> dict[str, object]:
             "size": found.size,
             "minute": record.minute,
             "publisher": str(record.publisher),
-            "addresses": list(record.addresses),
+            "addresses": _addresses(record),
             "neighbors": [str(peer) for peer in record.neighbors],
             "message_hashes": [known.hex() for known in record.message_hashes],
         }
 
     return {"minute": slot.minute, "values": [value(found) for found in slot.values]}
+
+
+def _addresses(record: dtt.SlotRecord) -> list[str]:
+    """People paste this output into bug reports."""
+    return [_files.without_secrets(address) for address in record.addresses]
 
 
 def _time(minute: int) -> str:
@@ -60,7 +65,7 @@ def _rows(slots: list[dtt.Slot]) -> list[tuple[str, ...]]:
                 rows.append((_time(slot.minute), "", f"({printable(told)})", "", "", "", str(found.size)))
                 continue
             counts = (str(len(record.neighbors)), str(len(record.message_hashes)), str(found.size))
-            addresses = " ".join(map(printable, record.addresses))
+            addresses = " ".join(map(printable, _addresses(record)))
             times = (_time(slot.minute), _time(record.minute))
             rows.append((*times, record.publisher.short(), addresses, *counts))
     return rows

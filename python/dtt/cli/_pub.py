@@ -34,10 +34,15 @@ def run(options: argparse.Namespace) -> int:
     target, terminal = _session.Target(options), Terminal(options)
     job = Publish(options.wait, options.stores, target.log is not None, target.key if target.is_managed else None)
     outcomes: list[Outcome] = []
-    # If a holder ends before the input does, the rest of the input needs another node.
-    while not outcomes or terminal.has_more_input():
-        outcomes.append(Outcome(**target.run(job, terminal, is_lasting=options.lines)))
-        job = dataclasses.replace(job, sent_before=outcomes[-1].sent)
+    try:
+        # If a holder ends before the input does, the rest of the input needs another node.
+        while not outcomes or terminal.has_more_input():
+            outcomes.append(Outcome(**target.run(job, terminal, is_lasting=options.lines)))
+            job = dataclasses.replace(job, sent_before=outcomes[-1].sent)
+    except SystemExit:
+        if options.lines:
+            _tell_dropped(job, outcomes, terminal)
+        raise
     problem = verdict(outcomes, options)
     if problem is None and (hint := outcomes[-1].hint) is not None:
         terminal.tell(hint)
@@ -48,6 +53,23 @@ def run(options: argparse.Namespace) -> int:
     if problem is not None:
         raise Failed(NOBODY, problem)
     return 0
+
+
+def _tell_dropped(job: Publish, outcomes: list[Outcome], terminal: Terminal) -> None:
+    """Names the lines that a signal leaves neither confirmed nor in the log."""
+    first = max(terminal.safe_count, job.sent_before) + 1
+    if not job.has_log:
+        first = next((outcome.unconfirmed for outcome in outcomes if outcome.unconfirmed is not None), first)
+
+    last = terminal.read_count
+    if first > last:
+        return
+
+    lines = f"line {last}" if first == last else f"lines {first} to {last}"
+    why = "the log may lack" if job.has_log else "may not have arrived"
+    # After SIGHUP, the terminal is gone.
+    with contextlib.suppress(OSError):
+        terminal.tell(f"stopped by a signal; dropping the unconfirmed {lines}, which {why}")
 
 
 @dataclass(frozen=True)
@@ -95,7 +117,7 @@ class Publish(Job):
         try:
             return dataclasses.asdict(sender.send_with_log(turns) if self.has_log else sender.send(turns.acquire()))
         finally:
-            receipts.use(None)
+            sender.use(None)
 
 
 class _Sender:
@@ -106,17 +128,20 @@ class _Sender:
     def send(self, host: Host) -> Outcome:
         """Without a log, only a confirmation shows that a message is safe."""
         topic, held, size = host.topic, deque[bytes](), 0
+        held_since = time.monotonic()
         for batch in self._input(host):
             if batch and not self._sent() and not held:
                 host.wait_for_neighbor(self._job.wait)
+            if not held:
+                held_since = time.monotonic()
             held += batch
             size += sum(map(len, batch)) + LINE_OVERHEAD * len(batch)
             limit = 0 if held and topic.is_joined else MAX_HELD
             while size > limit:
                 size -= len(held[0]) + LINE_OVERHEAD
                 self._publish(host, held.popleft())
-            self._use(host)
-            self._warn_of_stall()
+            self.use(host)
+            self._warn_of_stall(time.monotonic() - held_since if held else 0)
         if held:
             with contextlib.suppress(dtt.TimeoutError):
                 topic.joined(self._job.wait)
@@ -136,7 +161,7 @@ class _Sender:
         for batch in self._input(first):
             for content in batch:
                 self._publish(turns.acquire(), content)
-            self._use(turns.share(READING_TURN))
+            self.use(turns.share(READING_TURN))
             if job.stores:
                 self._warn_of_stall()
 
@@ -152,7 +177,7 @@ class _Sender:
                 why = "the log has dropped them (log.size, log.keep), or no reachable member takes them"
                 return Outcome(self._sent(), hint=f"messages of earlier runs are lost: {why}")
             return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
-        self._use(host := turn())
+        self.use(host := turn())
         if job.wait and host is not None and (why := _job.why_alone(host.topic)):
             self._console.tell(f"no member was reached{why}")
         if job.stores:
@@ -169,7 +194,7 @@ class _Sender:
                 return
 
     def _publish(self, host: Host, content: bytes) -> None:
-        self._use(host)
+        self.use(host)
         # A slow member causes backpressure, which may last as long as a confirmation. A broadcast that has timed out
         # has sent nothing.
         deadline = time.monotonic() + self._job.wait
@@ -185,7 +210,10 @@ class _Sender:
         if host.echo is not None:
             host.echo(message, content)
 
-    def _use(self, host: Host | None) -> None:
+    def use(self, host: Host | None) -> None:
+        """Notes the progress so far, and takes further confirmations from this host."""
+        safe = self._receipts.sent if self._job.has_log else self._receipts.confirmed
+        self._console.safe_count = self._job.sent_before + safe
         self._receipts.use(None if host is None else host.topic)
 
     def _has_met(self, turn: Callable[[], Host | None]) -> bool:
@@ -193,7 +221,7 @@ class _Sender:
         for _ in _job.attempts(self._job.wait, _outbox.POLL_INTERVAL):
             if self._receipts.wait(0):
                 return True
-            self._use(host := turn())
+            self.use(host := turn())
             if host is not None and host.topic.is_joined:
                 return True
         return False
@@ -202,7 +230,7 @@ class _Sender:
         """Waits for as long as each confirmation follows the one before within --wait."""
         begin = time.monotonic()
         while not self._receipts.wait(_outbox.POLL_INTERVAL):
-            self._use(turn())
+            self.use(turn())
             if min(time.monotonic() - begin, self._receipts.stalled_for()) > self._job.wait:
                 return False
         return True
@@ -219,10 +247,10 @@ class _Sender:
                 return call.result()
         return "timed_out"
 
-    def _warn_of_stall(self) -> None:
-        """An endless input has no exit code that would tell."""
+    def _warn_of_stall(self, held_for: float = 0) -> None:
+        """An endless input has no exit code that would tell. Lines that are held back have no receipt yet."""
         line = self._first_unconfirmed()
-        if line > self._warned_of and self._receipts.stalled_for() > max(self._job.wait, 1):
+        if line > self._warned_of and max(self._receipts.stalled_for(), held_for) > max(self._job.wait, 1):
             self._warned_of = line
             self._console.tell(f"line {line} is not confirmed yet (--wait); the input goes on")
 

@@ -156,7 +156,10 @@ class GetValues(Job):
     takes_turns = True
 
     def run(self, turns: Turns, console: Console) -> None:
-        values = _read(turns.acquire(), self.filter, self.wait, self.has_log)
+        host = turns.acquire()
+        values = _read(host, self.filter, self.wait, self.has_log)
+        if not values and (filters := host.node.config.topics.values.keys):
+            console.tell(f"no value matches; values.keys limits this node to {' and '.join(map(repr, filters))}")
         if not values and not {"+", "#"} & set(self.filter):
             raise Failed(MISSING, f"{printable(self.filter)} has no value")
         for value in values.values():

@@ -5517,7 +5517,7 @@ public struct LogConfig: Equatable, Hashable {
     public var keep: Millis?
     /**
      * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-     * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+     * authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
      */
     public var size: UInt32?
     /**
@@ -5545,7 +5545,7 @@ public struct LogConfig: Equatable, Hashable {
          */keep: Millis? = nil,
         /**
          * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-         * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+         * authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
          */size: UInt32? = nil,
         /**
          * How long a join waits for another process that has the log open, such as the worker that this one replaces.

@@ -17,7 +17,7 @@ pub enum Kind {
     Count,
     /// A number of bytes: `4096`, `4KiB`, `1MiB`.
     Size,
-    /// A time with its unit, of `d`, `h`, `min`, `s`, `ms`, `us` and `ns`: `250ms`, `1.5s`, `2min`.
+    /// A time with its unit, of `w`, `d`, `h`, `min`, `s`, `ms`, `us` and `ns`: `250ms`, `1.5s`, `2min`.
     Time,
     /// A port, or `default`.
     Port,
@@ -84,6 +84,8 @@ impl Display for Limits {
         match self {
             Limits::None => Ok(()),
             Limits::Count(least, most) => write!(f, "{least} to {most}"),
+            // "1 to 4095MiB" would read as if the least size were 1 MiB.
+            Limits::Size(1, most) => write!(f, "1B to {}", show_size(*most)),
             Limits::Size(least, most) => write!(f, "{} to {}", show_size(*least), show_size(*most)),
             Limits::Time(least, most) => write!(f, "{} to {}", show_time(*least), show_time(*most)),
             Limits::Words(words) => f.write_str(&words.join(", ")),

@@ -13,6 +13,7 @@ pub use row::{Row, Scope, Section};
 #[cfg(feature = "net")]
 pub(crate) use setting::entries;
 pub(crate) use setting::{AT_LEAST_ONE, DEFAULT, INTERVAL, Setting, WORDS, choices, joined};
+pub(super) use text::number_before;
 pub use text::{parse_size, parse_time, show_size, show_time};
 
 use crate::base::error::Result;

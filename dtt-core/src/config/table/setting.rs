@@ -144,7 +144,9 @@ impl Setting for Duration {
         if let Some(readings) = time_readings(text) {
             return Err(bad(text, format_args!("which may mean {readings} ({limits} are possible)")));
         }
-        let wanted = || format!("a time with its unit, as 250ms, 10s or 2min, of {limits} is needed");
+        let wanted = || {
+            format!("a time with its unit (w, d, h, min, s, ms, us or ns), as 10s or 1h30min, of {limits} is needed")
+        };
         parse_time(text).ok_or_else(|| bad(text, wanted()))
     }
 

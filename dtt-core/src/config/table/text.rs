@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 /// Nanoseconds of each unit, the longest first.
-const TIMES: [(&str, u128); 7] = [
+const TIMES: [(&str, u128); 8] = [
+    ("w", 604_800_000_000_000),
     ("d", 86_400_000_000_000),
     ("h", 3_600_000_000_000),
     ("min", 60_000_000_000),
@@ -20,7 +21,8 @@ const SIZES: [(&str, u128); 5] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 
 const DECIMAL_SIZES: [(&str, u128); 3] = [("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000)];
 
 /// Other spellings of units.
-const ALIASES: [(&str, &[&str]); 6] = [
+const ALIASES: [(&str, &[&str]); 7] = [
+    ("w", &["week", "weeks"]),
     ("d", &["day", "days"]),
     ("h", &["hr", "hrs", "hour", "hours"]),
     ("min", &["m", "mins", "minute", "minutes"]),
@@ -29,13 +31,13 @@ const ALIASES: [(&str, &[&str]); 6] = [
     ("B", &["byte", "bytes"]),
 ];
 
-/// A time as text: a number and one of `d`, `h`, `min`, `s`, `ms`, `us` and `ns`, as `250ms` or `1.5s`. Only 0 needs no unit.
-/// `30m` and `30 days` work too.
+/// A time as text: a number and one of `w`, `d`, `h`, `min`, `s`, `ms`, `us` and `ns`, as `250ms` or `1.5s`. Only 0 needs no unit.
+/// `30m`, `30 days` and `1h30m` work too.
 pub fn parse_time(text: &str) -> Option<Duration> {
     if time_readings(text).is_some() {
         return None;
     }
-    let nanos = if text == "0" { 0 } else { measure(text, &TIMES)? };
+    let nanos = if text == "0" { 0 } else { nanoseconds(text)? };
     // Times of more than 500 years are all the same: too long.
     Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)))
 }
@@ -45,7 +47,8 @@ pub fn show_time(time: Duration) -> String {
     if time.is_zero() {
         return "0s".to_owned();
     }
-    shown(time.as_nanos(), &TIMES)
+    // Earlier releases cannot read weeks.
+    shown(time.as_nanos(), &TIMES[1..])
 }
 
 /// A size as text: a number of bytes, or of `KiB`, `MiB`, `GiB`, or the decimal `kB`, `MB` or `GB`, as `4096` or `1MiB`.
@@ -62,9 +65,44 @@ pub fn show_size(bytes: u64) -> String {
 
 /// Both readings of an ambiguous time. To systemd, `6M` is six months.
 pub(super) fn time_readings(text: &str) -> Option<String> {
-    let (number, unit) = split(text);
-    let is_ambiguous = unit == "M" && measure(text, &TIMES).is_some();
-    is_ambiguous.then(|| format!("minutes or months; write {number}min, or a number of days"))
+    nanoseconds(text)?;
+    let number = number_before(text, "M")?;
+    Some(format!("minutes or months; write {number}min, or a number of days"))
+}
+
+/// The number that has this unit, in exactly this spelling.
+pub(crate) fn number_before<'a>(text: &'a str, unit: &str) -> Option<&'a str> {
+    terms(text).into_iter().map(split).find(|(_, written)| *written == unit).map(|(number, _)| number)
+}
+
+/// The sum of a time's terms. Their units have to descend, since the `m` in `6m2w` cannot be meant as minutes.
+fn nanoseconds(text: &str) -> Option<u128> {
+    let mut sum = 0;
+    let mut previous_scale = u128::MAX;
+
+    for term in terms(text) {
+        let scale = scale(split(term).1, &TIMES).filter(|scale| *scale < previous_scale)?;
+        sum += measure(term, &TIMES)?;
+        previous_scale = scale;
+    }
+
+    Some(sum)
+}
+
+/// Splits `1h 30m` into `1h` and `30m`.
+fn terms(mut text: &str) -> Vec<&str> {
+    let mut terms = Vec::new();
+
+    loop {
+        let (_, rest) = split(text);
+        let Some(unit_length) = rest.find(|c: char| c.is_ascii_digit()) else { break };
+        let (term, others) = text.split_at(text.len() - rest.len() + unit_length);
+        terms.push(term.trim_end());
+        text = others;
+    }
+
+    terms.push(text);
+    terms
 }
 
 /// Both readings of an ambiguous size, such as `500M`.
@@ -82,19 +120,26 @@ fn split(text: &str) -> (&str, &str) {
     (&text[..end], text[end..].trim_start())
 }
 
-/// Parses a decimal number with a unit. Fractions of the smallest unit are rejected, not rounded.
-fn measure(text: &str, units: &[(&str, u128)]) -> Option<u128> {
-    let (number, unit) = split(text);
+fn scale(unit: &str, units: &[(&str, u128)]) -> Option<u128> {
     let alias = ALIASES.iter().find(|(_, aliases)| aliases.iter().any(|alias| alias.eq_ignore_ascii_case(unit)));
     let unit = alias.map_or(unit, |(name, _)| name);
-    let scale = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?.1;
+    Some(units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?.1)
+}
+
+/// Parses a decimal number with a unit, and rounds it down to the smallest unit.
+fn measure(text: &str, units: &[(&str, u128)]) -> Option<u128> {
+    let (number, unit) = split(text);
+    let scale = scale(unit, units)?;
     let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
     if whole.is_empty() || part.is_empty() || whole.len() > 20 || part.len() > 9 || part.contains('.') {
         return None;
     }
     let power = 10_u128.pow(part.len() as u32);
     let part = part.parse::<u128>().ok()? * scale;
-    (part % power == 0).then_some(())?;
+    // A size of `1.5` lacks its unit, and must not become one byte.
+    if scale == 1 && part != 0 {
+        return None;
+    }
     Some(whole.parse::<u128>().ok()? * scale + part / power)
 }
 
@@ -119,6 +164,9 @@ mod tests {
             ("1 S", 1_000_000_000, "1s"),
             ("2h", 7_200_000_000_000, "2h"),
             ("0.001us", 1, "1ns"),
+            ("2w", 1_209_600_000_000_000, "14d"),
+            ("1h30m", 5_400_000_000_000, "90min"),
+            ("1 minute 1.5 s", 61_500_000_000, "61500ms"),
         ] {
             let time = parse_time(text).expect(text);
             assert_eq!((time.as_nanos(), show_time(time).as_str()), (nanos, same), "{text}");
@@ -126,7 +174,7 @@ mod tests {
         }
         for bad in [
             "", "10", "s", ".5s", "5.s", "1.5ns", "-1s", "1 0s", "1M", "1 month", "1 byte", "+1s", "1.2.3s", "1e3s",
-            "٣s",
+            "٣s", "1h30", "1h30M", "6m2w", "1h1h", "1y6m", "1h-5m", " 1s",
         ] {
             assert_eq!(parse_time(bad), None, "{bad}");
         }
@@ -143,10 +191,11 @@ mod tests {
             ("1GiB", 1 << 30, "1024MiB"),
             ("4 kib", 4096, "4KiB"),
             ("0.5KiB", 512, "512"),
+            ("1.2GiB", 1_288_490_188, "1288490188"),
         ] {
             assert_eq!((parse_size(text), show_size(bytes).as_str()), (Some(bytes), same), "{text}");
         }
-        for bad in ["", "KiB", "1k", "1m", "1 000", "-1", "0.3B", "1G", "99999999999999999999MiB"] {
+        for bad in ["", "KiB", "1k", "1m", "1 000", "-1", "0.3B", "1.5", "1G", "99999999999999999999MiB"] {
             assert_eq!(parse_size(bad), None, "{bad}");
         }
     }

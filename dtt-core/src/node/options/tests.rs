@@ -118,7 +118,7 @@ fn a_wrong_value_is_named_with_its_key_and_the_limits() {
     assert_eq!(told("dht.get_timeout", "0ms"), "dht.get_timeout: 0s is given, 1ms to 365d are possible");
     assert_eq!(
         told("dht.get_timeout", "10"),
-        "dht.get_timeout: \"10\" is given, a time with its unit, as 250ms, 10s or 2min, of 1ms to 365d is needed"
+        "dht.get_timeout: \"10\" is given, a time with its unit (w, d, h, min, s, ms, us or ns), as 10s or 1h30min, of 1ms to 365d is needed"
     );
     assert_eq!(
         told("address_hints", "some"),
@@ -178,7 +178,9 @@ fn an_unknown_key_is_told_the_nearest() {
         ("relay", "relays"),
         ("publish_only", "delivery.publish_only"),
         ("publishonly", "delivery.publish_only"),
-        ("port", "dht.port"),
+        ("port", "bind_addresses or dht.port"),
+        ("log_size", "log.size or delivery.log_size"),
+        ("LOG-KEEP", "log.keep"),
         ("size", "log.size or values.size"),
         ("Event_Capacity", "event_capacity"),
         ("bubble.enabled", "bubble_merge.enabled"),
@@ -187,6 +189,7 @@ fn an_unknown_key_is_told_the_nearest() {
         assert_eq!(error, format!("options: {wrong:?} is not an option; did you mean {nearest}?"));
         assert_eq!(Options::new().get(wrong).unwrap_err().to_string(), error);
     }
+    assert_eq!(row("nick").unwrap_err().to_string(), "options: \"nick\" is not an option");
     let long = Options::new().set(&"x".repeat(5000), "1").unwrap_err().to_string();
     assert!(long.len() < 300, "{long}");
 }
@@ -284,6 +287,9 @@ fn options_are_read_as_people_type_them() {
         ),
         ("\u{FEFF}address-lookups\t=\u{A0}NONE", "address_lookups", "disabled"),
         ("address_hints = none", "address_hints", "off"),
+        (r#"values.keys = [ "a/b", 'c]/#', ] # comment"#, "values.keys", "a/b,c]/#"),
+        ("values.keys = [a]/b", "values.keys", "[a]/b"),
+        (r#"bind_addresses = ["[::1]:7"]"#, "bind_addresses", "[::1]:7"),
         ("proxy = None", "proxy", "disabled"),
         ("forwarded_port = none", "forwarded_port", "default"),
         (",LAN = \u{201C}True\u{201D}", "lan", "true"),
@@ -317,6 +323,11 @@ fn after_any_option_a_wrong_line_is_an_error_with_its_number() {
             "Relayz = disabled",
             "proxy: http://ann:sesame@proxy.example",
             "log.size = 1G",
+            "values.keys = ['a',",
+            "values.keys = ['a', b]",
+            "values.keys = ['a'] b",
+            "relays = https://a.example/ https://b.example/",
+            "relays = https://a.example/?token=open sesame",
             "log.path =",
             "log.path == a",
             "log.path = \"a",

@@ -73,6 +73,8 @@ class Connection:
             match message:
                 case "result", result:
                     return result
+                case "working", int(safe_count) if console is not None:
+                    console.safe_count = max(console.safe_count, safe_count)
                 case "working", _:
                     pass
                 case "begun", _:

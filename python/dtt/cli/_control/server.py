@@ -268,6 +268,7 @@ class _Session:
 
     def __init__(self, channel: wire.Channel) -> None:
         self.scope = Scope()
+        self.safe_count = 0
         self._channel = channel
         self._sending = threading.Lock()
         self._waiting_since: float | None = None
@@ -330,7 +331,7 @@ class _Session:
         try:
             while not self._closed.wait(wire.HEARTBEAT):
                 with self._sending:
-                    self._channel.send("working", None)
+                    self._channel.send("working", self.safe_count)
         except OSError:
             self.scope.cancel()
 

@@ -9339,7 +9339,7 @@ data class LogConfig (
     ,
     /**
      * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-     * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+     * authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
      */
     val `size`: kotlin.UInt? = null
     ,
