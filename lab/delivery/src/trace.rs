@@ -252,6 +252,8 @@ pub(crate) struct Process {
     /// When it began to close its node, and when that returned.
     pub(crate) closing: Option<Duration>,
     pub(crate) closed: Option<Duration>,
+    /// When `sync` has ended with `messages_lost`.
+    pub(crate) loss_reports: Vec<Duration>,
     /// When it was last paused, suspended or resumed.
     pub(crate) interrupted: Option<Duration>,
     /// When each `NeighborUp` came, and whom those events named. `joined` and the samples overlook a neighbor that goes at once.
@@ -278,7 +280,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Whether it reads messages, and watches all values. Leaves and extensions do neither.
+    /// Whether it reads messages, and watches all values. Extensions and most leaves do neither.
     pub(crate) fn subscribes(&self) -> bool {
         self.reads_live || self.reads_log
     }

@@ -160,6 +160,7 @@ pub(crate) enum Occasion {
 pub(crate) struct Change {
     pub(crate) process: usize,
     pub(crate) is_slow: bool,
+    pub(crate) is_replayed: bool,
     pub(crate) at: Duration,
     pub(crate) stamp: Stamp,
 }

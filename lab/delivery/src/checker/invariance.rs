@@ -22,6 +22,9 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
     let (answers, log) = (process.last.as_ref().filter(|_| reader.has_cursor)?, model.member(reader.process).log?);
     let (member, end) = (process.member, trace.samples.last()?.at);
     let retained: BTreeSet<MessageId> = ids(&answers.stored).collect();
+    // guarantees.md: a liar can misstate ages, so "that a full log trims a message before older ones".
+    let may_trim_any =
+        !model.are_correct() && log.size.is_some() && model.trimmable[member].values().any(|at| *at <= end);
     let may_be_gone = |id: &MessageId| !model.is_intact(member) || model.may_have_trimmed(member, id, end);
     for (id, published) in &trace.published {
         let got = reader.got.get(id);
@@ -37,7 +40,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
             if trace.processes[published.process].member == member && !published.may_be_lost {
                 return violation(5, id, "is not in its author's log");
             }
-            if got.is_some() {
+            if got.is_some() && !may_trim_any {
                 return violation(6, id, "has left the log");
             }
         } else if let Some(size) = log.size.filter(|_| log.keep.is_none() && model.is_intact(member)) {

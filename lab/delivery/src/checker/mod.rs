@@ -2,6 +2,7 @@
 
 mod accounting;
 mod admission;
+mod contacts;
 mod cost;
 mod exemptions;
 mod files;

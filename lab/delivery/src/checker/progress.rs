@@ -46,7 +46,8 @@ fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
         (OperationKind::Sync, Outcome::Failed(_) | Outcome::LossOrTimeout) => {
             // The calls of many leaves may fill a slow link again, since each of them then fetches the table of values.
             let has_converged = call.time.start >= model.trace.settled && !model.trace.was_congested(call.time.clone());
-            has_converged.then_some("sync gives no answer after convergence")
+            let is_due = has_converged && !model.may_await_absent_keeper(call.process, call.time.clone());
+            is_due.then_some("sync gives no answer after convergence")
         }
         _ => None,
     }

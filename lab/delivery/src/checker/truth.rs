@@ -10,7 +10,7 @@ use super::{
     violation,
 };
 use crate::{
-    scenario::Feature,
+    scenario::{Conduct, Feature},
     trace::{Operation, OperationKind, Outcome, Published, Seen},
 };
 
@@ -23,7 +23,7 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
             (OperationKind::Confirm(id, stores), Outcome::Done) => false_confirmation(model, call, &id, stores),
             (OperationKind::Sync, Outcome::Done) => unheard_keeper(model, call).or_else(|| false_sync(model, call)),
             (OperationKind::Values, Outcome::Done) => unheard_keeper(model, call),
-            (OperationKind::Sync, Outcome::Loss) => false_loss(model, call),
+            (OperationKind::Sync, Outcome::Loss) => false_loss(model, call).or_else(|| loss_of_logged(model, call)),
             _ => None,
         };
         violations.extend(found.map(|it| format!("{it}: {call:?}")));
@@ -139,11 +139,57 @@ fn unheard_keeper(model: &Model<'_>, call: &Operation) -> Option<String> {
 }
 
 fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let knows_removal = model.trace.processes[call.process].knows_removal.is_some_and(|since| since < call.time.start);
+    let keeps_rules = model.member(call.process).conduct == Conduct::Correct;
+    if knows_removal && keeps_rules && model.is_removed(call.process, call.time.start) {
+        return unreported_removal(model, call);
+    }
+
     let mut concerned = unanswered(model, call);
     concerned
-        .find_map(|id| false_confirmation(model, call, id, 0))
+        .find_map(|id| false_confirmation(model, call, id, 0).or_else(|| not_at_named_keeper(model, call, id)))
         .or_else(|| keeper_left_behind(model, call))
         .or_else(|| unfetched(model, call))
+}
+
+/// guarantees.md: a topic that has closed by itself gives `topic_closed` "once, and at every call while no other topic is open".
+fn unreported_removal(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let since = model.trace.processes[call.process].knows_removal?;
+    let is_report =
+        |it: &Operation| it.process == call.process && it.kind == OperationKind::Sync && it.outcome != Outcome::Done;
+    let was_reported =
+        model.trace.operations.iter().any(|it| is_report(it) && (since..=call.time.end).contains(&it.time.end));
+
+    let is_due = model.scenario.topics <= 1 || !was_reported;
+    is_due.then(|| "guarantee 7: sync is complete after a removal".to_owned())
+}
+
+fn not_at_named_keeper(model: &Model<'_>, call: &Operation, id: &MessageId) -> Option<String> {
+    let mut named = keepers(model, call).into_iter().filter(|it| model.is_named_by(call.process, *it));
+    if !model.names_keepers(call.process) || named.any(|keeper| has_stored(model, keeper, id, call.time.end)) {
+        return None;
+    }
+    violation(7, id, "is at no named keeper after sync")
+}
+
+/// guarantees.md: with `log.outbox` or `delivery.keepers`, a message that the log holds "is not lost while a known keeper has not
+/// declined it, or no member of the ticket has answered".
+fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let own = &model.trace.processes[call.process];
+    let member = model.member(call.process);
+    let known = match model.names_keepers(call.process) {
+        true => &member.named_keepers,
+        false if member.is_outbox => &model.scenario.ticket_members,
+        false => return None,
+    };
+
+    let takes_all =
+        |keeper: &usize| model.keeps_all(*keeper) && model.scenario.members[*keeper].max_payload >= member.max_payload;
+    let is_replaced = model.scenario.members.iter().any(|it| it.predecessor.is_some());
+    let holds_all = model.keeps_all(own.member) && !member.begins_unsigned && !is_replaced;
+    let is_safe = holds_all && !known.is_empty() && known.iter().all(takes_all);
+    (is_safe && own.loss_reports.contains(&call.time.end))
+        .then(|| "guarantee 7: sync reports the loss of a message that the log holds for a keeper".to_owned())
 }
 
 /// The calls of `sync` on the same machine that had returned when this one began.
@@ -249,6 +295,7 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
         keepers(model, call).into_iter().any(|keeper| {
             let member = trace.processes[keeper].member;
             trace.were_neighbors(call.process, keeper, time.clone())
+                && model.counts_for_sync(call.process, keeper)
                 && time.end < model.kept_until(member, id)
                 && model.stored[member].contains_key(id)
         })

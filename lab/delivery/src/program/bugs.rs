@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dtt_core::{MessageId, Node, Result, Topic, Value};
+use dtt_core::{MessageId, Node, Result, SyncOutcome, Topic, Value};
 use tokio::time::{sleep, timeout};
 
 use super::{Program, TICK, WAIT};
@@ -35,7 +35,12 @@ impl Program {
         }
         let count_losses = || lock(&self.trace).processes[self.process].neighbor_downs.len();
         let earlier_losses = count_losses();
-        let is_done = node.sync(WAIT).await.expect("the node is open");
+        let report = node.sync_report(WAIT).await.expect("the node is open");
+        if report.outcome == SyncOutcome::MessagesLost {
+            lock(&self.trace).processes[self.process].loss_reports.push(self.start.elapsed());
+        }
+
+        let is_done = report.is_complete();
         if is_done || self.bug != Some(Bug::SyncForgetsLostNeighbor) {
             return is_done;
         }

@@ -12,8 +12,8 @@ use std::{
 };
 
 use dtt_core::{
-    DeliveryConfig, EndpointAddr, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId,
-    Node, Role, SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig, ValuesConfig,
+    EndpointAddr, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, MessageId, Node, Role, SecretKey,
+    Testnet, Ticket, Topic, TopicConfig,
 };
 use futures_util::{
     FutureExt,
@@ -29,7 +29,7 @@ pub(crate) use self::access::ACCESS_PATHS;
 use crate::{
     bugs::Bug,
     machine::{Network, Process, Status, lock},
-    scenario::{Invitation, Member, SMALL_CACHE, Which, WritePlan},
+    scenario::{Invitation, Member, Which, WritePlan},
     service::{Order, Service},
     trace::{self, Answers, Attempt, Operation, OperationKind, Outcome, Published, Seen, Trace},
     values::Occasion,
@@ -44,8 +44,6 @@ const TICK: Duration = Duration::from_millis(1);
 /// What a slow reader takes for each message, until the faults end.
 const SLOW_READING: Duration = Duration::from_millis(300);
 const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
-/// More messages than any workload has.
-const WHOLE_HISTORY: usize = 10_000;
 
 #[derive(Debug)]
 pub(crate) enum Command {
@@ -84,6 +82,7 @@ pub(crate) struct Program {
     pub(crate) uses_values: bool,
     pub(crate) key: SecretKey,
     pub(crate) ticket: Ticket,
+    pub(crate) named_keepers: Vec<EndpointId>,
     /// The keys that it admits, if it owns a managed topic.
     pub(crate) grants: Vec<(EndpointId, Role)>,
     /// The member that may supply the access list, as with `dtt list --list-from`.
@@ -152,32 +151,8 @@ impl Program {
     }
 
     fn config(&self) -> TopicConfig {
-        let Member { log, small_cache, max_payload, .. } = self.member;
-        let delivery = DeliveryConfig::builder()
-            .max_payload(max_payload)
-            .in_order(!self.member.is_unordered)
-            .history_age(self.member.history_age.unwrap_or_default())
-            .batch_signatures(self.member.batches)
-            .slow_members(if self.member.skips { SlowMembers::Skip } else { SlowMembers::Wait })
-            .publish_only(self.member.only_publishes);
-        let delivery = if small_cache { delivery.log_size(SMALL_CACHE) } else { delivery };
-        let delivery = if self.member.wants_history { delivery.history(WHOLE_HISTORY) } else { delivery };
-        let default = LogConfig::default();
-        let stored = LogConfig::builder()
-            .outbox(self.member.is_outbox)
-            .path(log.map(|_| self.log_path.clone()))
-            .size(log.and_then(|log| log.size).unwrap_or(default.size()))
-            .keep(log.and_then(|log| log.keep).unwrap_or(default.keep()));
-        let has_small_queue = log.is_some_and(|log| log.small_queue);
-        let values_size = self.member.values_size.unwrap_or(ValuesConfig::default().size());
-        let filters: Vec<String> = self.member.value_filters.iter().map(ToString::to_string).collect();
-        TopicConfig::builder()
-            .values(ValuesConfig::builder().size(values_size).keys(filters).build())
-            .event_capacity(if has_small_queue { 2 } else { TopicConfig::default().event_capacity() })
-            .unsigned_messages(self.is_unsigned())
-            .delivery(delivery.build())
-            .log(stored.build())
-            .build()
+        let config = self.member.options(&self.log_path, &self.named_keepers).to_config();
+        config.to_builder().unsigned_messages(self.is_unsigned()).build()
     }
 
     fn is_unsigned(&self) -> bool {

@@ -66,7 +66,13 @@ impl Program {
         }
         let Ok(watch) = topic.watch(&filter) else { return };
         while let Some(value) = watch.next().await {
-            let change = Change { process: self.process, is_slow, at: self.start.elapsed(), stamp: Stamp::of(&value) };
+            let change = Change {
+                process: self.process,
+                is_slow,
+                is_replayed: value.replayed,
+                at: self.start.elapsed(),
+                stamp: Stamp::of(&value),
+            };
             lock(&self.trace).values.changes.push(change);
             if is_slow && !lock(&self.trace).is_healed {
                 sleep(SLOW_WATCHING).await;

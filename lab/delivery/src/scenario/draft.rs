@@ -5,7 +5,7 @@ use std::{ops::Range, time::Duration};
 use dtt_core::simulation::LIMITS;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{Feature, Log, Member, Scenario, Step, fleets};
+use super::{Feature, Log, Member, Scenario, Step};
 use crate::machine::Nat;
 
 /// Times are milliseconds.
@@ -135,6 +135,12 @@ impl Draft {
         }
     }
 
+    pub(super) fn make_first_member_a_keeper(&mut self) {
+        let first = &mut self.scenario.members[0];
+        first.log.get_or_insert_default();
+        first.keeps_key = true;
+    }
+
     /// Each member of a managed topic needs a lasting key, and a log or a `state_dir` for the access list. The owner needs a log.
     fn make_managed(&mut self) {
         self.scenario.members[0].starts_first = true;
@@ -172,6 +178,15 @@ impl Draft {
             let age = Duration::from_secs(self.pick(&[1, 15, 40, 3600]));
             self.scenario.members[member].history_age = Some(age);
         }
+
+        for member in self.members_with(Feature::NamedKeepers) {
+            let other = self.anyone_with_log();
+            let mut named = vec![0];
+            if other != 0 && self.scenario.members[other].keeps_key {
+                named.push(other);
+            }
+            self.scenario.members[member].named_keepers = named;
+        }
     }
 
     /// If an option was drawn: one member that can have it, about half of them, or all.
@@ -204,9 +219,6 @@ impl Draft {
             // The first member is reachable, so that all pairs have to be.
             let others: Vec<_> = (1..self.scenario.members.len()).map(|_| self.pick(kinds)).collect();
             self.scenario.nats = [vec![None], others].concat();
-            if self.has(Feature::Fleets) {
-                self.scenario.nats[..fleets::KEEPERS.len()].fill(None);
-            }
         }
         if self.has(Feature::SlowLink) {
             let behind = self.times(1..self.count).collect();

@@ -39,6 +39,8 @@ pub(crate) enum Feature {
     Unordered,
     /// `values.size` is small. It brings `Values` with it.
     SmallTable,
+    /// `delivery.keepers` names the first member, and perhaps another keeper.
+    NamedKeepers,
 
     // What the programs do.
     Confirm,
@@ -69,6 +71,10 @@ pub(crate) enum Feature {
     Sensors,
     /// All keepers fall silent just before a call, while another member still answers.
     LostKeepers,
+    /// Leaves subscribe, and watch all values.
+    ReadingLeaves,
+    /// A member with a log comes once, and leaves for good.
+    Visitor,
     Hours,
     /// Another process uses the key and the log of a suspended one.
     Extension,
@@ -123,7 +129,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 72] = [
+const PERCENTAGES: [(Feature, u32); 75] = [
     (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
@@ -196,6 +202,9 @@ const PERCENTAGES: [(Feature, u32); 72] = [
     (IgnoredRemoval, 60),
     (Guests, 30),
     (LostKeepers, 5),
+    (NamedKeepers, 15),
+    (ReadingLeaves, 12),
+    (Visitor, 10),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -249,7 +258,7 @@ impl Feature {
 
     fn excludes(self, other: Self) -> bool {
         match self {
-            NoLogs => other.needs_log(),
+            NoLogs => other.needs_log() || matches!(other, NamedKeepers | Visitor),
             Fleets => {
                 let changes_keepers = matches!(other, NoLogs | OnlyLogs | Replacement | PassingLogs);
                 let takes_minutes = matches!(other, Crowd | Sensors | Flood | Hours | ManyTopics | FaultyMember);

@@ -151,6 +151,8 @@ fn removal(draft: &mut Draft, faults: &[Feature]) {
     draft.publish(&[5000, 25_000], witness);
     if ignores_removal {
         draft.publish(&[0], writer);
+    } else if draft.has(Feature::Sync) {
+        draft.after(&[0], [Step::Sync(writer)]);
     }
     draft.after(&[2000], [Step::Kill(writer), Step::Partition([writer, witness].into())]);
     match fault {

@@ -8,7 +8,7 @@ use super::{Log, Member, Step, Which, WritePlan, draft::Draft};
 use crate::values::KEYS;
 
 /// The first two members. Both have a lasting key and a public address.
-pub(super) const KEEPERS: [usize; 2] = [0, 1];
+const KEEPERS: [usize; 2] = [0, 1];
 pub(crate) const LONGEST_CUT: Duration = Duration::from_secs(600);
 /// What a device may have as `values.keys`.
 const FILTERS: [&[&str]; 3] = [&["door"], &["slow/#"], &["light", "slow/+"]];
@@ -29,6 +29,12 @@ pub(super) fn appoint_keepers(draft: &mut Draft) {
     draft.scenario.ticket_members = KEEPERS[..named].to_vec();
 }
 
+pub(super) fn make_keepers_public(draft: &mut Draft) {
+    for nat in draft.scenario.nats.iter_mut().take(KEEPERS.len()) {
+        *nat = None;
+    }
+}
+
 pub(super) fn workload(draft: &mut Draft) {
     let devices: Vec<usize> = draft.times(2..6).map(|_| add_device(draft)).collect();
     draft.after(&[0], devices.iter().copied().map(Step::Start));
@@ -45,6 +51,34 @@ pub(super) fn workload(draft: &mut Draft) {
         draft.at += RECOVERY;
         work(draft, &devices);
     }
+    if draft.chance(0.6) {
+        start_before_keepers(draft, &devices);
+    }
+}
+
+/// All machines stop. The devices start first, and meet each other or a dashboard. Then one keeper is alone with them.
+fn start_before_keepers(draft: &mut Draft, devices: &[usize]) {
+    let everybody = 0..draft.scenario.members.len();
+    draft.after(&[25_000], everybody.map(Step::Close));
+    draft.after(&[3000], devices.iter().copied().map(Step::Start));
+    draft.after(&[0], devices.iter().map(|device| Step::Publish(*device, vec![20])));
+
+    let dashboard = draft.chance(0.6).then(|| draft.add(Member::default()));
+    draft.after(&[0, 6000], dashboard.map(Step::Start));
+    let hub = dashboard.unwrap_or(devices[0]);
+    for device in devices.iter().copied().filter(|device| *device != hub) {
+        draft.after(&[100], [Step::Name(device, hub)]);
+    }
+
+    // This overflows a small outbox and a small cache.
+    draft.after(&[8000], [Step::Publish(devices[0], vec![3000; 12])]);
+    work(draft, devices);
+    draft.after(&[45_000], dashboard.map(Step::Depart));
+
+    draft.after(&[0], [Step::Start(KEEPERS[0])]);
+    draft.after(&[RECOVERY], [Step::Values(KEEPERS[0])]);
+    draft.after(&[0], devices.iter().copied().map(Step::Sync));
+    draft.after(&[25_000], KEEPERS.map(Step::Start));
 }
 
 fn add_device(draft: &mut Draft) -> usize {
@@ -53,7 +87,11 @@ fn add_device(draft: &mut Draft) -> usize {
     let keeps_key = is_outbox || draft.chance(0.5);
     let value_filters = if draft.chance(0.5) { draft.pick(&FILTERS) } else { &[] };
     let starts_first = draft.chance(0.5);
+    let named_keepers = KEEPERS[..draft.pick(&[0, 0, 1, 2])].to_vec();
+    let is_reading_leaf = !is_outbox && value_filters.is_empty() && draft.chance(0.5);
     draft.add(Member {
+        named_keepers,
+        is_reading_leaf,
         log,
         is_outbox,
         keeps_key,

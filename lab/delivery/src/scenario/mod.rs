@@ -6,6 +6,7 @@ mod faults;
 mod features;
 mod files;
 mod fleets;
+mod options;
 mod values;
 mod workloads;
 
@@ -62,11 +63,17 @@ impl Scenario {
         if draft.has(Feature::Fleets) {
             fleets::appoint_keepers(&mut draft);
         }
+        if draft.has(Feature::NamedKeepers) {
+            draft.make_first_member_a_keeper();
+        }
         workloads::add(&mut draft);
         files::add(&mut draft);
         access::add(&mut draft);
         faults::add(&mut draft);
         draft.draw_settings();
+        if draft.has(Feature::Fleets) {
+            fleets::make_keepers_public(&mut draft);
+        }
         // Values come last, so that they change no other step or option of a scenario.
         values::add(&mut draft);
         draft.finish()
@@ -115,6 +122,10 @@ pub(crate) struct Member {
     pub(crate) is_unordered: bool,
     pub(crate) has_state_dir: bool,
     pub(crate) only_publishes: bool,
+    /// Whether its program subscribes and watches all values, although it is a leaf.
+    pub(crate) is_reading_leaf: bool,
+    /// The members in `delivery.keepers`.
+    pub(crate) named_keepers: Vec<usize>,
     /// `log.outbox`.
     pub(crate) is_outbox: bool,
     /// `values.keys`.
@@ -165,6 +176,8 @@ impl Default for Member {
             is_unordered: false,
             has_state_dir: false,
             only_publishes: false,
+            is_reading_leaf: false,
+            named_keepers: Vec::new(),
             is_outbox: false,
             value_filters: &[],
             begins_unsigned: false,
@@ -187,10 +200,14 @@ impl Member {
         self.log.is_some() && !self.only_publishes
     }
 
-    /// Whether its options bring it the messages of others, even if its program reads none.
+    pub(crate) fn subscribes(&self) -> bool {
+        !self.only_publishes || self.is_reading_leaf
+    }
+
+    /// Whether its program or its options ask for the messages of others.
     pub(crate) fn gets_messages(&self) -> bool {
         let asks_for_history = self.wants_history || self.history_age.is_some();
-        !self.only_publishes || asks_for_history || self.log.is_some() && !self.is_outbox
+        self.subscribes() || asks_for_history || self.log.is_some() && !self.is_outbox
     }
 
     pub(crate) fn has_filters(&self) -> bool {

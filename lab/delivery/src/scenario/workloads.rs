@@ -10,7 +10,7 @@ const MINUTE: u64 = 60_000;
 
 type Workload = fn(&mut Draft);
 
-const WORKLOADS: [(Feature, Workload); 20] = [
+const WORKLOADS: [(Feature, Workload); 22] = [
     (Feature::LargePayloads, large_payloads),
     (Feature::Jobs, jobs),
     (Feature::Extension, extension),
@@ -30,6 +30,8 @@ const WORKLOADS: [(Feature, Workload); 20] = [
     (Feature::OverlappingSyncs, overlapping_syncs),
     (Feature::Sensors, sensors),
     (Feature::LostKeepers, lost_keepers),
+    (Feature::ReadingLeaves, reading_leaves),
+    (Feature::Visitor, visitor),
     (Feature::Fleets, fleets::workload),
 ];
 
@@ -257,6 +259,33 @@ fn lost_keepers(draft: &mut Draft) {
     // By now, the connections to the keepers have timed out.
     draft.after(&[21_000], [Step::Confirm(caller, stores, Which::Last)]);
     draft.after(&[21_000], [Step::Partition(BTreeSet::new())]);
+}
+
+fn reading_leaves(draft: &mut Draft) {
+    for _ in draft.times(1..3) {
+        let has_log = !draft.has(Feature::NoLogs) && draft.chance(0.3);
+        let log = has_log.then(Log::default);
+        let leaf = Member { log, keeps_key: has_log, only_publishes: true, is_reading_leaf: true, ..Member::default() };
+        let leaf = draft.add(leaf);
+
+        draft.go_anywhere();
+        draft.after(&[0], [Step::Start(leaf)]);
+        draft.publish(&[0, 5000], leaf);
+        draft.after(&[0, 2000], [Step::Sync(leaf)]);
+    }
+}
+
+/// The call afterward dials the visitor in vain, and so makes all members suspect it.
+fn visitor(draft: &mut Draft) {
+    let laptop = draft.add(Member { log: Some(Log::default()), ..Member::default() });
+    draft.after(&[0], [Step::Start(laptop)]);
+
+    let end = if draft.chance(0.7) { Step::Close(laptop) } else { Step::Kill(laptop) };
+    draft.after(&[3000, 15_000], [end]);
+    draft.after(&[2500], [Step::Depart(laptop)]);
+
+    let caller = draft.anyone();
+    draft.after(&[1000], [Step::Sync(caller)]);
 }
 
 fn confirmations(draft: &mut Draft) {

@@ -45,7 +45,7 @@ impl World<'_> {
         let member = &self.scenario.members[who];
         let lacks_invitation = member.conduct == Conduct::Guest && lock(&self.trace).invitation.is_none();
         if !self.machines[who].has_departed && !lacks_invitation {
-            self.machines[who].running = Some(self.spawn(who, !member.only_publishes));
+            self.machines[who].running = Some(self.spawn(who, member.subscribes()));
             self.break_rules(who);
         }
     }
@@ -87,6 +87,8 @@ impl World<'_> {
             _ => self.ticket.clone(),
         };
         let ticket = self.with_addresses(ticket);
+        let named_keepers = &self.scenario.members[who].named_keepers;
+        let named_keepers = named_keepers.iter().map(|keeper| self.machines[*keeper].key.public()).collect();
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
@@ -127,6 +129,7 @@ impl World<'_> {
             member,
             key,
             ticket,
+            named_keepers,
             host: process.clone(),
             network: self.network.clone(),
             others: self.others.clone(),

@@ -96,14 +96,16 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
         }
         _ if !model.are_correct() => None,
         (_, Outcome::Done) if lacks_source(values, call) => Some("values answers: a catch-up has no source".to_owned()),
-        (OperationKind::Sync, Outcome::Done) => {
-            own.find_map(|write| false_confirmation(values, *process, write, 0, time.clone()))
-        }
+        (OperationKind::Sync, Outcome::Done) => own.find_map(|write| {
+            false_confirmation(values, *process, write, 0, time.clone())
+                .or_else(|| not_at_named_keeper(values, call, write))
+        }),
         (OperationKind::Values, Outcome::Failed(error)) => {
             let is_wrong = match error {
                 ErrorKind::Timeout => {
                     !steady_neighbors(values, *process, time.end).is_empty()
                         && !model.may_await_keeper(*process, time.clone())
+                        && !model.lacks_named_keeper(*process, before(time.end, PROGRESS))
                 }
                 ErrorKind::Refused => {
                     model.member(*process).values_size.is_none_or(|it| model.largest_table() <= 2 * it)
@@ -116,12 +118,25 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
     }
 }
 
-/// guarantees.md: beside only leaves with `values.keys`, "`values`, `sync` and a first write wait as on a node that is alone".
+fn not_at_named_keeper(values: &Values<'_>, call: &Operation, write: usize) -> Option<String> {
+    let model = values.model;
+    if !model.names_keepers(call.process) || model.may_go_back(&values.writes[write].stamp.key, call.time.end) {
+        return None;
+    }
+
+    let since_write = model.trace.living(values.writes[write].time.start..call.time.end);
+    let mut named = since_write.filter(|it| model.is_named_by(call.process, *it));
+    let is_stored = named.any(|keeper| has_stored(values, keeper, write, call.time.end));
+    (!is_stored).then(|| format!("values answers: {} is at no named keeper after sync", values.name(write)))
+}
+
+/// guarantees.md: "A leaf's answer proves only what that leaf holds", so a node with an unreached contact waits for a full member.
 fn lacks_source(values: &Values<'_>, call: &Operation) -> bool {
     let model = values.model;
     let follows_values = model.has_whole_table(call.process) || model.member(call.process).has_filters();
     let catches_up = call.kind == OperationKind::Values || call.kind == OperationKind::Sync && follows_values;
-    let mut sources = (0..model.trace.processes.len()).filter(|it| model.is_source_of_values(*it));
+    let may_suffice = |it: &usize| model.ends_catch_up(call.process, *it) || !model.has_keeper_in_ticket(call.process);
+    let mut sources = (0..model.trace.processes.len()).filter(may_suffice);
     catches_up && !sources.any(|it| model.may_seem_connected(call.process, it, call.time.clone()))
 }
 
@@ -129,7 +144,7 @@ fn lacks_source(values: &Values<'_>, call: &Operation) -> bool {
 fn steady_neighbors(values: &Values<'_>, process: usize, end: Duration) -> Vec<usize> {
     let (trace, time) = (values.model.trace, before(end, PROGRESS));
     let is_calm = values.model.do_values_spread() && trace.was_calm(time.clone());
-    let sources = trace.living(time.clone()).filter(|it| values.model.is_source_of_values(*it));
+    let sources = trace.living(time.clone()).filter(|it| values.model.ends_catch_up(process, *it));
     sources.filter(|it| is_calm && trace.were_neighbors(process, *it, time.clone())).collect()
 }
 
@@ -218,7 +233,7 @@ fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
             || model.stays_source(process, *it, time.clone())
             || keepers.contains(it)
     };
-    let mut sources = trace.living(time.clone()).filter(|it| model.is_source_of_values(*it)).filter(is_source);
+    let mut sources = trace.living(time.clone()).filter(is_source);
     let is_owed = |key: &str| !has_filters || model.follows(process, key, began);
     let write =
         sources.find_map(|source| values.lacking_among(is_owed, (source, began), &reading.table, reading.at))?;

@@ -52,6 +52,10 @@ fn readings<'a>(values: &Values<'a>, leaf: usize) -> impl Iterator<Item = &'a Re
 fn unasked(values: &Values<'_>, leaf: usize) -> Option<String> {
     let model = values.model;
     let member = model.member(leaf);
+    if member.subscribes() {
+        return None;
+    }
+
     let calls = model.trace.operations.iter().filter(|it| it.process == leaf && it.kind == OperationKind::Values);
     let reads_since = calls.map(|it| it.time.start).min().unwrap_or(Duration::MAX);
     let (at, write) = model.sightings(leaf).into_iter().find(|(at, write)| {

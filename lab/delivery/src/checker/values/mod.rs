@@ -4,6 +4,7 @@
 mod answers;
 mod leaves;
 mod ranks;
+mod replayed;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     violations.extend(tables::check(&values));
     violations.extend(answers::check(&values));
     violations.extend(leaves::check(&values));
+    violations.extend(replayed::check(&values));
     violations
 }
 

@@ -68,8 +68,7 @@ fn by_causes(model: &Model<'_>) -> Vec<Claim> {
                 .any(|it| it.process == process && it.kind == OperationKind::Values && it.time.start <= began);
         let waits = model.member(process).log.is_none() && !has_caught_up && write.has_happened == Some(true);
         if waits && model.do_values_spread() && !model.may_go_back(&write.stamp.key, write.time.end) {
-            let is_neighbor =
-                |it: &usize| model.is_source_of_values(*it) && trace.had_neighbor(process, *it, write.time.clone());
+            let is_neighbor = |it: &usize| trace.had_neighbor(process, *it, write.time.clone());
             seen.extend(
                 trace.living(write.time.clone()).filter(is_neighbor).flat_map(|it| model.seen_before(it, began)),
             );

@@ -164,7 +164,7 @@ fn old_deletion(values: &Values<'_>, change: &Change) -> Option<String> {
 
 /// The node must have had a value that ranks between the watch's last deletion and this one. A watch may skip that value.
 fn needless_deletion(values: &Values<'_>, change: &Change) -> Option<String> {
-    let (model, trace, Change { process, is_slow, at, stamp }) = (values.model, values.model.trace, change);
+    let (model, trace, Change { process, is_slow, at, stamp, .. }) = (values.model, values.model.trace, change);
     let write = model.write_of(stamp).filter(|_| stamp.content.is_none() && !model.may_go_back(&stamp.key, *at))?;
     let earlier = trace.values.changes.iter().take_while(|it| !std::ptr::eq(*it, change));
     let last =

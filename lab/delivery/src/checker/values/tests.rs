@@ -87,7 +87,8 @@ impl Run {
 
     /// Both watches yield a write.
     fn sees(mut self, process: usize, at: u64, write: usize) -> Self {
-        let change = |is_slow| Change { process, is_slow, at: seconds(at), stamp: self.stamp(write) };
+        let change =
+            |is_slow| Change { process, is_slow, is_replayed: false, at: seconds(at), stamp: self.stamp(write) };
         let changes = [false, true].map(change);
         self.trace.values.changes.extend(changes);
         self
