@@ -51,4 +51,4 @@ pub(crate) use self::{
     response_timer::ResponseTimer,
     service::Delivery,
 };
-pub(crate) use replica::{Demand, LinkView, OpenLink, Outbox, Stamp, confirmation};
+pub(crate) use replica::{Demand, LinkView, OpenLink, Outbox, Stamp, TableKind, confirmation};

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    findings::KnownKeeper,
+    findings::{Contact, KnownKeeper, PeerKind},
     redial::{PARALLEL_DIALS, join_when_due},
     service::Discovery,
     timers,
@@ -33,6 +33,8 @@ use crate::{
 pub(super) struct Contacts {
     discovery: Arc<Discovery>,
     has_ticket_answered: bool,
+    /// The members of the ticket that have been neighbors.
+    ticket_kinds: BTreeMap<EndpointId, PeerKind>,
     keepers: Vec<Keeper>,
     /// The neighbors that are no leaves.
     full_members: BTreeSet<EndpointId>,
@@ -58,6 +60,7 @@ impl Contacts {
         Self {
             discovery,
             has_ticket_answered: false,
+            ticket_kinds: BTreeMap::new(),
             keepers: Vec::new(),
             full_members: BTreeSet::new(),
             redials: BTreeMap::new(),
@@ -92,12 +95,27 @@ impl Contacts {
         self.plan();
     }
 
+    pub(super) fn list(&self) -> Vec<Contact> {
+        let mut contacts = Vec::new();
+        for member in self.discovery.ticket_members() {
+            let kind = self.ticket_kinds.get(&member.id).copied().unwrap_or(PeerKind::Unknown);
+            contacts.push(Contact { id: *member.id.as_bytes(), kind, is_in_ticket: true });
+        }
+        for keeper in &self.keepers {
+            contacts.push(Contact { id: *keeper.address.id.as_bytes(), kind: PeerKind::Keeper, is_in_ticket: false });
+        }
+        contacts
+    }
+
     pub(super) fn full_member_count(&self) -> usize {
         self.full_members.len()
     }
 
     pub(super) fn add_neighbor(&mut self, peer: EndpointId, kind: NeighborKind) {
-        self.has_ticket_answered |= self.discovery.ticket_members().iter().any(|member| member.id == peer);
+        if self.discovery.ticket_members().iter().any(|member| member.id == peer) {
+            self.has_ticket_answered = true;
+            self.ticket_kinds.insert(peer, if kind.is_leaf() { PeerKind::Leaf } else { PeerKind::FullMember });
+        }
         if !kind.is_leaf() {
             self.full_members.insert(peer);
         }

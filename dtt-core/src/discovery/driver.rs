@@ -175,6 +175,7 @@ impl DiscoveryDriver {
 
     /// `None` if nothing has changed since the last call.
     pub(crate) fn take_findings(&mut self) -> Option<&Findings> {
+        self.finder.set_contacts(self.contacts.list());
         self.finder.take_changed()
     }
 

@@ -4,7 +4,7 @@ use iroh::EndpointAddr;
 
 use super::{
     context::Context,
-    findings::{Findings, Lookup, Origin},
+    findings::{Contact, Findings, Lookup, Origin},
     proto::SeenRecord,
     timers,
 };
@@ -42,6 +42,11 @@ impl Finder {
             self.findings.add(*member.id.as_bytes(), origin);
         }
         self.is_changed = true;
+    }
+
+    pub(super) fn set_contacts(&mut self, contacts: Vec<Contact>) {
+        self.is_changed |= self.findings.contacts != contacts;
+        self.findings.contacts = contacts;
     }
 
     pub(super) fn lookup_began(&mut self) {

@@ -33,6 +33,25 @@ pub(crate) struct Findings {
     pub(crate) attempt: u64,
     pub(crate) lookup: Lookup,
     members: Vec<(PeerId, Origin)>,
+    pub(crate) contacts: Vec<Contact>,
+}
+
+/// What a peer is known to be. A greater one is worth more to a node that looks for its topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PeerKind {
+    Leaf,
+    /// It has never answered.
+    Unknown,
+    FullMember,
+    Keeper,
+}
+
+/// A member of the ticket, or a known keeper.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Contact {
+    pub(crate) id: PeerId,
+    pub(crate) kind: PeerKind,
+    pub(crate) is_in_ticket: bool,
 }
 
 /// What delivery tells discovery in return: an entry of the directory of keepers.

@@ -1,12 +1,14 @@
 //! Asks a topic's task to close the topic, and watches it do so.
 
+use std::sync::{Arc, Mutex};
+
 use futures_util::FutureExt;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::parts::Parts;
 use crate::{
-    base::{closing::Stages, error::Result},
+    base::{closing::Stages, error::Result, sync::Unpoisoned},
     wire::TopicId,
 };
 
@@ -19,6 +21,17 @@ pub(crate) struct Progress {
     pub(super) log: Option<Result<()>>,
 }
 
+/// What the program knows of its topic's end. It only advances.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CloseNotice {
+    #[default]
+    Unreported,
+    /// A call of `sync` has ended with `topic_closed`.
+    Reported,
+    /// The program has closed or left the topic.
+    Requested,
+}
+
 /// Closes one topic. It does not keep the topic alive, and still works after the topic's last handle is gone.
 #[derive(Debug, Clone)]
 pub(crate) struct Closer {
@@ -28,6 +41,7 @@ pub(crate) struct Closer {
     /// Canceling it stops the topic at once.
     token: CancellationToken,
     has_log: bool,
+    notice: Arc<Mutex<CloseNotice>>,
     progress: watch::Receiver<Progress>,
 }
 
@@ -41,6 +55,7 @@ impl Closer {
             requested: parts.token.child_token(),
             token: parts.token.clone(),
             has_log: context.config.log().path().is_some(),
+            notice: Arc::default(),
             progress,
         };
         (closer, sender)
@@ -49,6 +64,7 @@ impl Closer {
     /// Begins to close the topic, if nobody has.
     pub(crate) fn begin(&self) -> Stages {
         let has_open_log = self.has_open_log();
+        self.advance_notice(CloseNotice::Requested);
         self.requested.cancel();
         let closer = self.clone();
         let peers = async move {
@@ -58,6 +74,15 @@ impl Closer {
         let closer = self.clone();
         let log = async move { if has_open_log { closer.log_closed().await } else { Ok(()) } };
         Stages { peers: peers.boxed(), log: log.boxed(), has_open_log, queues: self.clone().closed().boxed() }
+    }
+
+    pub(super) fn notice(&self) -> CloseNotice {
+        *self.notice.lock().unpoisoned()
+    }
+
+    pub(super) fn advance_notice(&self, to: CloseNotice) {
+        let mut notice = self.notice.lock().unpoisoned();
+        *notice = to.max(*notice);
     }
 
     /// Whether closing has begun, or is over.

@@ -37,7 +37,7 @@ use crate::{
     wire::{TopicId, v2::Ticket},
 };
 
-pub(crate) use self::weak::WeakTopic;
+pub(crate) use self::{background::TopicSync, weak::WeakTopic};
 
 /// A topic that has been joined. Cheap to clone, and usable from any thread.
 ///

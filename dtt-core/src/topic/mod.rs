@@ -14,7 +14,7 @@ mod version;
 pub use self::handle::Topic;
 pub(crate) use self::{
     closer::Closer,
-    handle::WeakTopic,
+    handle::{TopicSync, WeakTopic},
     parts::Parts,
     version::{Inbound, NodeServices, Outbound, Stack, Version},
 };

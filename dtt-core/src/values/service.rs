@@ -155,8 +155,9 @@ impl Values {
 
     fn report(&self, report: Report) {
         self.delivery.update(|replica| match report {
-            Report::Reconciled { peer, generation, round } => replica.values_reconciled(peer, generation, round),
-            Report::Filtered { peer, generation } => replica.values_filtered(peer, generation),
+            Report::Reconciled { peer, generation, round, table } => {
+                replica.values_reconciled(peer, generation, round, table)
+            }
             Report::WatchEnded { peer, generation } => replica.values_watch_ended(peer, generation),
             Report::Demand(demand) => replica.set_demand(demand),
         });

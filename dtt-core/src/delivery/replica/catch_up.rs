@@ -1,21 +1,23 @@
 //! Decides when a node has caught up, on messages or on values: the search has ended, one source has answered, and every other source has
 //! answered or failed. Each message that the sources have named is decided, too.
 //!
-//! A catch-up only reads the facts in the link table, so it changes nothing for another one. No timer takes part, so a catch-up without a
-//! source never ends.
+//! A catch-up only reads the facts in the link table, so it changes nothing for another one. A catch-up without a source never ends.
 
 use super::{
     directory::Directory,
     index::Index,
-    io::{Purpose, Stamp},
+    io::{Purpose, Stamp, TableKind},
     links::{Link, LinkState, Links, Subject},
     session::Session,
 };
-use crate::base::{
-    ids::{PeerId, SessionId},
-    probe,
-    ranges::Ranges,
-    timeline::Millis,
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+        ranges::Ranges,
+        timeline::Millis,
+    },
+    discovery::findings::PeerKind,
 };
 
 /// What a catch-up waits for.
@@ -30,6 +32,10 @@ pub(super) enum Scope {
 
 /// Everything that says who the sources are, and what they have answered.
 pub(super) struct Sources<'a> {
+    pub(super) now: Millis,
+    /// What this node is.
+    pub(super) is_keeper: bool,
+    pub(super) table: TableKind,
     pub(super) links: &'a Links,
     pub(super) directory: &'a Directory,
     pub(super) is_searching: bool,
@@ -105,11 +111,42 @@ impl CatchUp {
     /// Whether this catch-up needs a round of a link.
     pub(super) fn awaits(&self, sources: &Sources<'_>, peer: &PeerId, link: &Link) -> bool {
         let is_keeper = link.is_keeper() && link.state() != LinkState::Unreachable
-            || self.needs_listed_keepers(sources) && sources.directory.unsuspected().any(|keeper| keeper == *peer);
+            || self.needs_listed_keepers(sources) && self.is_worth_waiting_for(sources, peer);
         (is_keeper || self.counts_on(link))
             && (link.is_neighbor() || !sources.is_paused)
             && !self.has_answer(link)
             && !link.has_failed(self.since)
+    }
+
+    /// Whether a listed keeper may answer. Another member's failed dial suffices to give it up only if some keeper has answered.
+    fn is_worth_waiting_for(&self, sources: &Sources<'_>, peer: &PeerId) -> bool {
+        sources.directory.unsuspected().any(|keeper| keeper == *peer)
+            || !self.has_keeper(sources.links) && sources.directory.may_answer_own_dial(sources.now, peer)
+    }
+
+    /// Whether a known or named keeper has not answered, or a member of the ticket that may be a full member.
+    pub(super) fn has_unreached_contact(&self, sources: &Sources<'_>) -> bool {
+        let links = sources.links;
+        let mut contacts = sources.directory.known(PeerKind::Unknown).chain(links.required.iter().copied());
+        contacts.any(|contact| links.get(&contact).is_none_or(|link| !self.has_answer(link)))
+    }
+
+    /// The one rule for what an answer proves. A leaf's shows only what that leaf holds, which suffices if this node is a keeper, or
+    /// knows of nobody who holds more.
+    fn suffices(&self, sources: &Sources<'_>, link: &Link) -> bool {
+        let Scope::Values(purpose) = self.scope else { return true };
+        if link.table() == TableKind::Whole || sources.is_keeper {
+            return true;
+        }
+
+        // Without `values.keys`, calls have never waited for a ticket's members, and programs may have tickets that are stale.
+        let awaits_contacts = match purpose {
+            _ if link.table() == TableKind::Filtered => true,
+            Purpose::Replay => sources.table != TableKind::Whole,
+            Purpose::Read | Purpose::Sync => sources.table == TableKind::Filtered,
+            Purpose::Write => false,
+        };
+        !awaits_contacts || !self.has_unreached_contact(sources)
     }
 
     /// A history is selected among the offers of reconciled peers, so it waits for a watch that is being renewed.
@@ -123,12 +160,13 @@ impl CatchUp {
             // A source that has left before the targets are listed has taken its offers with it.
             let is_source = |link: &Link| link.is_keeper() || link.source_for(self.since).is_some();
             let has_source =
-                links.any_remote(|link| is_source(link) && self.has_answer(link) && !link.is_filtered(self.subject()));
+                links.any_remote(|link| is_source(link) && self.has_answer(link) && self.suffices(sources, link));
             if sources.is_searching || !has_source {
                 return false;
             }
             self.members_until.get_or_insert(links.clock());
-            let waits_for_keeper = self.scope == Scope::Values(Purpose::Read) && self.is_partial(links);
+            let waits_for_keeper =
+                matches!(self.scope, Scope::Values(Purpose::Read | Purpose::Replay)) && self.is_partial(links);
             let needs_named_keeper = self.scope != Scope::Values(Purpose::Write);
             if waits_for_keeper || needs_named_keeper && !links.has_required_answer(self.subject(), self.since) {
                 return false;

@@ -5,7 +5,7 @@
 pub(crate) enum Quorum {
     /// A keeper's, or any member's if no keeper can be had.
     Any,
-    /// The same, and that of a keeper in `delivery.keepers`.
+    /// That of a keeper in `delivery.keepers`. Without that option, the same as `Any`.
     Named,
     Keepers(usize),
 }
@@ -26,7 +26,7 @@ pub(crate) enum State {
     /// A member without a log has delivered it, and no reachable keeper would take it.
     Delivered,
     Pending,
-    /// Members are reachable, and none would take it.
+    /// Members are reachable, and none of those that count would take it.
     Stranded,
 }
 
@@ -34,15 +34,6 @@ impl State {
     pub(crate) fn is_confirmed(self) -> bool {
         matches!(self, Self::Stored | Self::StoredEarlier | Self::Delivered)
     }
-}
-
-/// What a keeper in `delivery.keepers` has said. Among several, the greatest counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NamedKeeper {
-    Unreachable,
-    Refuses,
-    MayTake,
-    HasStored,
 }
 
 /// What is known of a write, or of some messages. Some facts cost a visit to each link, so they are derived on demand.
@@ -56,8 +47,16 @@ pub(crate) trait Facts {
     /// Whether a keeper that is gone may count as one store.
     fn counts_earlier_store(&self) -> bool;
 
-    /// `None` if the option names nobody, or this node.
-    fn named_keeper(&self) -> Option<NamedKeeper>;
+    /// Whether `delivery.keepers` names keepers, and not this node.
+    fn has_named_keepers(&self) -> bool;
+
+    fn is_stored_by_named(&self) -> bool;
+
+    /// Whether a named keeper may ever have it. That includes one that is out of reach, or cannot store now.
+    fn may_be_stored_by_named(&self) -> bool;
+
+    /// Whether this node's log holds it for a keeper that is out of reach.
+    fn awaits_absent_keeper(&self) -> bool;
 
     /// Whether a reachable keeper would take it, or one may turn up.
     fn may_be_stored(&self) -> bool;
@@ -72,16 +71,20 @@ pub(crate) trait Facts {
 }
 
 pub(crate) fn judge(facts: &impl Facts, quorum: Quorum) -> State {
-    let awaits_named = || matches!(facts.named_keeper(), Some(NamedKeeper::Unreachable | NamedKeeper::MayTake));
+    let needs_named = quorum == Quorum::Named && facts.has_named_keepers();
     match quorum {
         Quorum::Keepers(stores) if facts.connected_stores() >= stores => State::Stored,
         Quorum::Keepers(1) if facts.counts_earlier_store() && facts.is_stored() => State::StoredEarlier,
         Quorum::Keepers(_) => State::Pending,
-        Quorum::Named if awaits_named() => State::Pending,
+
+        _ if needs_named && facts.is_stored_by_named() => State::Stored,
+        _ if needs_named && facts.may_be_stored_by_named() => State::Pending,
+        _ if needs_named => State::Stranded,
+
         _ if facts.is_stored() => State::Stored,
         _ if facts.may_be_stored() => State::Pending,
         _ if facts.is_delivered() => State::Delivered,
-        _ if facts.is_isolated() || facts.may_be_delivered() => State::Pending,
+        _ if facts.is_isolated() || facts.may_be_delivered() || facts.awaits_absent_keeper() => State::Pending,
         _ => State::Stranded,
     }
 }

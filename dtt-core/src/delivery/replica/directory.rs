@@ -11,6 +11,7 @@ use super::links::Links;
 use crate::{
     base::{ids::PeerId, timeline::Millis},
     delivery::timers::{self, ms},
+    discovery::findings::{Contact, PeerKind},
     wire::{
         TopicId,
         v2::{
@@ -33,6 +34,8 @@ pub(super) struct Directory {
     marked_at: BTreeMap<PeerId, Millis>,
     /// The keepers that were neighbors, and have left or failed. Only becoming a neighbor again shows that one is back in this swarm.
     lost: BTreeSet<PeerId>,
+    /// Discovery's contacts. They include keepers without an entry.
+    pub(super) contacts: Vec<Contact>,
     /// This node's address, as it advertises it.
     pub(super) address: Vec<u8>,
 }
@@ -41,11 +44,30 @@ pub(super) struct Directory {
 pub(super) struct Entry {
     pub(super) advertisement: Advertisement,
     pub(super) is_suspected: bool,
+    own_dial: OwnDial,
+}
+
+/// What this node has found out itself about an advertisement. Another member's failure may be due to that member's NAT.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OwnDial {
+    Untried,
+    /// Answers wait for it until this time, even if the keeper is suspected.
+    Until(Millis),
+    Succeeded,
+    Failed,
 }
 
 impl Directory {
     pub(super) fn new(topic: TopicId, key: SigningKey) -> Self {
-        Self { topic, key, entries: Vec::new(), marked_at: BTreeMap::new(), lost: BTreeSet::new(), address: Vec::new() }
+        Self {
+            topic,
+            key,
+            entries: Vec::new(),
+            marked_at: BTreeMap::new(),
+            lost: BTreeSet::new(),
+            contacts: Vec::new(),
+            address: Vec::new(),
+        }
     }
 
     pub(super) fn entries(&self) -> &[Entry] {
@@ -64,6 +86,56 @@ impl Directory {
     /// Those of [`Directory::others`] that no member has failed to reach.
     pub(super) fn unsuspected(&self) -> impl Iterator<Item = PeerId> {
         self.other_entries().filter(|entry| !entry.is_suspected).map(|entry| entry.advertisement.keeper)
+    }
+
+    /// Whether this node's own dial of a listed keeper has succeeded, or still has time to.
+    pub(super) fn may_answer_own_dial(&self, now: Millis, keeper: &PeerId) -> bool {
+        let entry = self.entries.iter().find(|entry| entry.advertisement.keeper == *keeper);
+        match entry.map(|entry| entry.own_dial) {
+            Some(OwnDial::Succeeded) => true,
+            Some(OwnDial::Until(deadline)) => now < deadline,
+            Some(OwnDial::Untried | OwnDial::Failed) | None => false,
+        }
+    }
+
+    /// A catch-up dials the keepers. Returns when the next wait for a suspected one ends.
+    pub(super) fn note_dials(&mut self, now: Millis) -> Option<Millis> {
+        for entry in self.entries.iter_mut().filter(|entry| entry.own_dial == OwnDial::Untried) {
+            entry.own_dial = OwnDial::Until(now + ms(timers::FAR_WAIT));
+        }
+
+        let deadline_of = |entry: &Entry| match entry.own_dial {
+            OwnDial::Until(deadline) if entry.is_suspected && now < deadline => Some(deadline),
+            _ => None,
+        };
+        self.other_entries().filter_map(deadline_of).min()
+    }
+
+    pub(super) fn note_response(&mut self, keeper: &PeerId) {
+        self.set_own_dial(keeper, OwnDial::Succeeded);
+    }
+
+    pub(super) fn note_failure(&mut self, keeper: &PeerId) {
+        self.set_own_dial(keeper, OwnDial::Failed);
+    }
+
+    fn set_own_dial(&mut self, keeper: &PeerId, own_dial: OwnDial) {
+        if let Some(entry) = self.entries.iter_mut().find(|entry| entry.advertisement.keeper == *keeper) {
+            entry.own_dial = own_dial;
+        }
+    }
+
+    /// The listed keepers, and the contacts of this kind or a greater one.
+    pub(super) fn known(&self, least: PeerKind) -> impl Iterator<Item = PeerId> {
+        let contacts = self.contacts.iter().filter(move |contact| contact.kind >= least);
+        contacts.map(|contact| contact.id).chain(self.others())
+    }
+
+    /// Whether the ticket names members, and none of them has answered.
+    pub(super) fn is_ticket_unanswered(&self, links: &Links) -> bool {
+        let members = || self.contacts.iter().filter(|contact| contact.is_in_ticket);
+        let has_answered = |member: &Contact| member.kind != PeerKind::Unknown || links.is_reconciled(&member.id);
+        members().next().is_some() && !members().any(has_answered)
     }
 
     /// The other keepers, and whether each is reachable as far as this node knows.
@@ -123,7 +195,8 @@ impl Directory {
             && new.verify(&self.topic);
         if is_new {
             self.entries.retain(|entry| entry.advertisement.keeper != new.keeper);
-            self.entries.insert(rank, Entry { advertisement: new.clone(), is_suspected: false });
+            self.entries
+                .insert(rank, Entry { advertisement: new.clone(), is_suspected: false, own_dial: OwnDial::Untried });
             self.entries.truncate(MAX_KEEPERS);
         }
         is_new

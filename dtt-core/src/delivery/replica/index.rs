@@ -145,6 +145,7 @@ impl Index {
                 joined: now,
                 connected: Millis::MAX,
                 met: Millis::MAX,
+                age_error: 0,
                 log_start: Millis::MAX,
                 log_lagged: Millis::MAX,
                 history: if wants_history { History::Collecting } else { History::Unwanted },

@@ -67,10 +67,44 @@ pub(crate) type Outbox = Vec<(SessionId, Ranges)>;
 pub(crate) enum Purpose {
     /// If the only keeper is lost, it goes on until a keeper has answered.
     Read,
+    /// The same, for the flag `replayed`.
+    Replay,
     /// It ends, and reports that loss.
     Sync,
     /// The same, and it does not wait for `delivery.keepers` either.
     Write,
+}
+
+/// How much of the topic's values a member has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum TableKind {
+    #[default]
+    Whole,
+    /// A leaf may have only the keys that it writes.
+    OfLeaf,
+    /// A leaf with `values.keys`.
+    Filtered,
+}
+
+/// Which fetched values have the flag `replayed`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Replayed {
+    /// The first catch-up on the whole table has not ended.
+    #[default]
+    All,
+    /// That catch-up began at this Unix time in milliseconds, and has ended without a contact that may have older values.
+    WrittenBefore(u64),
+    None,
+}
+
+impl Replayed {
+    pub(crate) fn includes(self, written_ms: u64) -> bool {
+        match self {
+            Self::All => true,
+            Self::WrittenBefore(unix_ms) => written_ms < unix_ms,
+            Self::None => false,
+        }
+    }
 }
 
 /// Why a peer is no neighbor anymore.
@@ -95,8 +129,7 @@ pub(crate) struct LinkView {
     pub(crate) may_find_keeper: bool,
     /// Whether the node reaches nobody, or only leaves.
     pub(crate) is_isolated: bool,
-    /// Whether the first catch-up on the whole table has ended.
-    pub(crate) has_caught_up: bool,
+    pub(crate) replayed: Replayed,
     /// The option `delivery.keepers`. It is empty if it names this node.
     pub(crate) named_keepers: Vec<PeerId>,
 }

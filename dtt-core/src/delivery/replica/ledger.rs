@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    confirmation::{self, Facts, NamedKeeper, Quorum, State},
+    confirmation::{self, Facts, Quorum, State},
+    directory::Directory,
     index::{Index, sessions_of},
     io::Outbox,
     links::{Ack, Link, Links},
@@ -18,7 +19,9 @@ use crate::{
         ranges::Ranges,
         timeline::Millis,
     },
+    config::TopicConfig,
     delivery::timers::ms,
+    discovery::findings::PeerKind,
     wire::v2::replication::Have,
 };
 
@@ -26,9 +29,15 @@ use crate::{
 pub(super) struct Ledger {
     /// The peers that have other messages under the numbers of one of this node's sessions. They confirm nothing of that session.
     conflicts: BTreeSet<(SessionId, PeerId)>,
+    /// Whether the options say that this node's messages are meant for a keeper.
+    expects_keeper: bool,
 }
 
 impl Ledger {
+    pub(super) fn new(config: &TopicConfig) -> Self {
+        Self { expects_keeper: config.log().outbox() || !config.delivery().keepers().is_empty(), ..Self::default() }
+    }
+
     pub(super) fn has_conflict(&self, id: SessionId, peer: PeerId) -> bool {
         self.conflicts.contains(&(id, peer))
     }
@@ -111,6 +120,13 @@ pub(super) fn note_answered(index: &mut Index, messages: &[(SessionId, Ranges)])
     }
 }
 
+/// Takes [`note_answered`] back.
+pub(super) fn note_unanswered(index: &mut Index, messages: &[(SessionId, Ranges)]) {
+    for (id, numbers) in messages {
+        index.store.update_receipts(id, |receipts| receipts.answered = receipts.answered.min(numbers.first()));
+    }
+}
+
 /// Those of the numbers that a peer has not acknowledged on the present watch.
 pub(super) fn unacknowledged(link: &Link, id: &SessionId, numbers: &Ranges) -> Ranges {
     match link.ack(id) {
@@ -125,6 +141,7 @@ pub(super) struct Evidence<'a> {
     pub(super) ledger: &'a Ledger,
     pub(super) index: &'a Index,
     pub(super) links: &'a Links,
+    pub(super) directory: &'a Directory,
     pub(super) is_searching: bool,
     pub(super) is_paused: bool,
 }
@@ -140,6 +157,52 @@ impl Evidence<'_> {
     pub(super) fn undelivered(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
         let open = self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.delivered));
         self.without_acks(id, open, false)
+    }
+
+    /// Those of the numbers that no named keeper acknowledges. A receipt does not say whose it is, so only the present watches count.
+    fn unstored_by_named(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
+        let mut open = numbers.clone();
+        for keeper in &self.links.required {
+            if let Some(link) = self.links.get(keeper).filter(|link| link.is_keeper()) {
+                open = unacknowledged(link, id, &open);
+            }
+        }
+        open
+    }
+
+    /// Those of the numbers that no member has whose word counts for `sync`.
+    pub(super) fn unconfirmed(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
+        if self.links.required.is_empty() {
+            self.undelivered(id, &self.unstored(id, numbers))
+        } else {
+            self.unstored_by_named(id, numbers)
+        }
+    }
+
+    /// Whether a named keeper may have any of the numbers, or may still get one from this node or from another keeper.
+    fn may_ever_store(&self, keeper: &PeerId, id: &SessionId, numbers: &Ranges) -> bool {
+        let Some(link) = self.links.get(keeper).filter(|link| link.is_keeper() && link.is_reconciled()) else {
+            return true;
+        };
+        if self.ledger.has_conflict(*id, *keeper) {
+            return false;
+        }
+        if self.may_take(link, id, numbers) {
+            return true;
+        }
+
+        let mut obtainable = Ranges::default();
+        for (_, other) in self.links.active_remote().filter(|(_, other)| other.is_keeper()) {
+            if let Some(ack) = other.ack(id) {
+                obtainable = obtainable.with(&ack.confirmed);
+            }
+        }
+        match link.ack(id) {
+            Some(ack) => obtainable = obtainable.with(&ack.unwritten()).without(&ack.declined),
+            None if !id.signed => return false,
+            None => {}
+        }
+        self.may_find_keeper() || !numbers.within(&obtainable).is_empty()
     }
 
     /// Removes what the linked keepers, or else the other linked members, acknowledge. A log keeps no receipt of a session that it has
@@ -245,23 +308,6 @@ impl Messages<'_> {
     fn undelivered(&self) -> Ranges {
         self.evidence.undelivered(self.id, &self.unstored)
     }
-
-    fn answer_of(&self, keeper: &PeerId) -> NamedKeeper {
-        let Some(link) = self.evidence.links.get(keeper) else { return NamedKeeper::Unreachable };
-        let open = unacknowledged(link, self.id, self.numbers);
-        if link.is_keeper() && open.is_empty() {
-            NamedKeeper::HasStored
-        } else if link.is_connecting() {
-            NamedKeeper::MayTake
-        } else if !link.is_keeper() || !link.is_reconciled() {
-            NamedKeeper::Unreachable
-        } else if !self.evidence.ledger.has_conflict(*self.id, *keeper) && self.evidence.may_take(link, self.id, &open)
-        {
-            NamedKeeper::MayTake
-        } else {
-            NamedKeeper::Refuses
-        }
-    }
 }
 
 impl Facts for Messages<'_> {
@@ -282,8 +328,28 @@ impl Facts for Messages<'_> {
         })
     }
 
-    fn named_keeper(&self) -> Option<NamedKeeper> {
-        self.evidence.links.required.iter().map(|keeper| self.answer_of(keeper)).max()
+    fn has_named_keepers(&self) -> bool {
+        !self.evidence.links.required.is_empty()
+    }
+
+    fn is_stored_by_named(&self) -> bool {
+        self.evidence.unstored_by_named(self.id, self.numbers).is_empty()
+    }
+
+    fn may_be_stored_by_named(&self) -> bool {
+        let open = self.evidence.unstored_by_named(self.id, self.numbers);
+        self.evidence.links.required.iter().any(|keeper| self.evidence.may_ever_store(keeper, self.id, &open))
+    }
+
+    fn awaits_absent_keeper(&self) -> bool {
+        let Evidence { ledger, index, links, directory, .. } = self.evidence;
+        let logged = index.store.logged(self.id, |it| it.numbers.clone());
+        if !ledger.expects_keeper || self.undelivered().within(&logged).is_empty() {
+            return false;
+        }
+
+        let has_absent_keeper = directory.known(PeerKind::Keeper).any(|keeper| !links.is_reconciled(&keeper));
+        has_absent_keeper || directory.is_ticket_unanswered(links)
     }
 
     fn may_be_stored(&self) -> bool {

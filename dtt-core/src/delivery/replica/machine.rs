@@ -30,7 +30,7 @@ use super::{
     catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
     index::Index,
-    io::{Action, CallId, Demand, Outbox, Output, Stamp, TaskId},
+    io::{Action, CallId, Demand, Outbox, Output, Stamp, TableKind, TaskId},
     ledger::Ledger,
     links::{Link, Links, OpenWant},
     scheduler::{Run, Scheduler},
@@ -86,6 +86,7 @@ pub(crate) struct Replica {
 
     /// Set if this node is a keeper.
     capacity: Option<Capacity>,
+    table: TableKind,
     accepts_unsigned: bool,
 
     now: Millis,
@@ -170,7 +171,7 @@ impl Replica {
             scheduler: Scheduler::default(),
             watchers: Watchers::default(),
             directory: Directory::new(topic, key),
-            ledger: Ledger::default(),
+            ledger: Ledger::new(config),
             startup: Startup::new(delivery.history()),
             search: Search::new(),
             demand: Demand::default(),
@@ -186,6 +187,11 @@ impl Replica {
             log_history: index.has_log().then(|| CatchUp::new(Links::START, Scope::Messages)),
             actions: VecDeque::new(),
             capacity: (index.has_log() && !delivery.publish_only()).then_some(capacity),
+            table: match delivery.publish_only() {
+                false => TableKind::Whole,
+                true if config.values().keys().is_empty() => TableKind::OfLeaf,
+                true => TableKind::Filtered,
+            },
             accepts_unsigned: config.unsigned_messages(),
             now: 0,
             offset: 0,
@@ -498,6 +504,9 @@ impl Replica {
 
     fn sources(&self) -> Sources<'_> {
         Sources {
+            now: self.now,
+            is_keeper: self.is_keeper(),
+            table: self.table,
             links: &self.links,
             directory: &self.directory,
             is_searching: self.search.is_running(),

@@ -48,6 +48,8 @@ pub(super) struct Window {
     pub(super) connected: Millis,
     /// When the first peer had reconciled. Older messages count as replayed.
     pub(super) met: Millis,
+    /// How much younger than they are the messages may look that a newcomer's sources have named. An age does not grow in transit.
+    pub(super) age_error: Millis,
     /// The log's first join. Readers of the log get each younger message or a report of it.
     pub(super) log_start: Millis,
     /// When the log's readers last got `Lagged` for sessions that the members have forgotten. That report is not repeated.
@@ -134,7 +136,7 @@ impl Session {
     pub(super) fn replay_end(&self, window: &Window) -> u64 {
         let first_gossiped = self.positions.first_gossiped().unwrap_or(u64::MAX);
         let first_live = first_gossiped.max(self.timeline.end_at(window.joined - 1));
-        self.timeline.end_at(window.met).min(first_live)
+        self.timeline.end_at(window.met.max(window.joined + window.age_error)).min(first_live)
     }
 
     /// Whether live subscribers are owed every message from the floor on, including those from before the join.

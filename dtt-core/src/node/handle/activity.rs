@@ -17,7 +17,7 @@ use crate::{
     },
     dht::Dht,
     node::{closing::is_taken, timers},
-    topic::{Topic, WeakTopic},
+    topic::{Topic, TopicSync, WeakTopic},
     transport::Lan,
 };
 
@@ -57,6 +57,13 @@ impl Activity {
         });
         after
     }
+}
+
+/// What a call of `sync` does with the outcomes that are reported only once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reports {
+    Take,
+    Leave,
 }
 
 /// Keeps the node active until it is dropped.
@@ -138,12 +145,21 @@ impl Node {
     /// Calls may overlap, and a canceled call changes nothing for the others. A paused or suspended node is active meanwhile, and is
     /// paused or suspended again before the call returns, which adds to `limit`. Fails if the node is closed.
     pub async fn sync_report(&self, limit: Duration) -> Result<SyncReport> {
+        self.run_sync(limit, Reports::Take).await
+    }
+
+    /// Not for programs: [`Node::sync_report`] for a binding that shows the result to nobody. The program's next call still reports a loss.
+    #[doc(hidden)]
+    pub async fn sync_unattended(&self, limit: Duration) -> Result<SyncReport> {
+        self.run_sync(limit, Reports::Leave).await
+    }
+
+    async fn run_sync(&self, limit: Duration, reports: Reports) -> Result<SyncReport> {
         let inner = &self.inner;
         let syncing = Syncing::begin(&inner.activity);
         let mut topics = Vec::new();
         let sync = async {
-            // First, since a topic closes soon after the node resumes if the node was removed from it.
-            for topic in inner.open_topics().await {
+            for topic in inner.topics_to_sync().await {
                 topics.push(topic.begin_sync());
             }
             inner.done(syncing.1.number).await;
@@ -153,7 +169,7 @@ impl Node {
             }
             join_all(runs).await.into_iter().fold(SyncOutcome::Complete, SyncOutcome::and)
         };
-        let outcome = tokio::select! {
+        let mut outcome = tokio::select! {
             biased;
             () = syncing.interrupted() => SyncOutcome::Interrupted,
             outcome = timeout(limit, Box::pin(sync)) => outcome.unwrap_or(SyncOutcome::TimedOut),
@@ -164,12 +180,16 @@ impl Node {
         if self.is_closed() {
             return Err(Error::Closed("the node"));
         }
-        let mut keeper_answered = !topics.is_empty();
-        for topic in topics {
-            keeper_answered &= topic.has_keeper_answered();
-            if outcome == SyncOutcome::MessagesLost {
-                topic.accept_loss();
-            }
+
+        if topics.iter().any(|topic| topic.has_closed) {
+            outcome = outcome.and(SyncOutcome::TopicClosed);
+        }
+        let keeper_answered = !topics.is_empty() && topics.iter().all(TopicSync::has_keeper_answered);
+
+        if reports == Reports::Take {
+            // No other call may begin while it is open whether this one reports a loss.
+            let _topics = OptionFuture::from((outcome == SyncOutcome::MessagesLost).then(|| inner.topics.lock())).await;
+            Box::pin(TopicSync::accept(&topics, outcome)).await;
         }
         Ok(SyncReport { outcome, keeper_answered })
     }
@@ -216,6 +236,18 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
 }
 
 impl Inner {
+    /// A topic that has closed by itself fails one call, and each call that would otherwise be complete for lack of topics.
+    async fn topics_to_sync(&self) -> Vec<Topic> {
+        let all = self.topics.lock().await;
+        let mut topics: Vec<Topic> = all.values().flatten().filter_map(WeakTopic::upgrade_for_sync).collect();
+
+        topics.retain(|topic| !topic.is_given_up());
+        if topics.iter().any(|topic| topic.state().is_some()) {
+            topics.retain(|topic| !topic.is_close_reported());
+        }
+        topics
+    }
+
     async fn want(&self, mode: Mode) {
         let wanted = self.activity.change(|wanted| {
             (wanted.mode, wanted.number) = (mode, wanted.number + 1);

@@ -138,7 +138,7 @@ impl Node {
         let _ = timeout(inner.config.close_timeout(), inner.closer.topic_closed(keys.topic_id())).await;
         // Held while the topic opens, so that two calls for one topic open it once.
         let mut topics = inner.topics.lock().await;
-        topics.values_mut().for_each(|list| list.retain(|topic| topic.upgrade().is_some()));
+        topics.values_mut().for_each(|list| list.retain(|topic| topic.upgrade_for_sync().is_some()));
         topics.retain(|_, list| !list.is_empty());
         let list = topics.entry(*keys.topic_id()).or_default();
         let mut open = list.iter().filter_map(WeakTopic::upgrade).filter(|topic| !topic.is_closing()).peekable();
@@ -193,6 +193,7 @@ impl Node {
         if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }
+        list.retain(|earlier| earlier.upgrade().is_some());
         list.push(topic.downgrade());
         topic.session().and_then(|session| inner.sessions.lock().unpoisoned().put(topic_id, session));
         Ok(topic)

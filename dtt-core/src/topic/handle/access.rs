@@ -12,7 +12,7 @@ use crate::{
         error::{Error, Result, shown},
         ids::PeerId,
     },
-    topic::features::Features,
+    topic::{closer::CloseNotice, features::Features},
     wire::v2::{
         Ticket,
         access::{Command, MAX_GRANT, Role, name_problem},
@@ -163,7 +163,12 @@ impl Topic {
         }
         let result = access.run(Command::Remove { key: *key.as_bytes(), skips_collection: false, version }).await;
         // The notice closes the topic, and may come before the owner's answer.
-        if access.ensure_not_removed().is_err() { Ok(()) } else { result }
+        if access.ensure_not_removed().is_ok() {
+            result?;
+        }
+
+        self.inner.closer.advance_notice(CloseNotice::Requested);
+        Ok(())
     }
 
     async fn command(&self, command: Command) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::{
     },
     delivery::{Outbox, Stamp},
     store::Log,
-    topic::{features::Features, timers::HANDOVER_TIMEOUT},
+    topic::{closer::CloseNotice, features::Features, timers::HANDOVER_TIMEOUT},
 };
 
 impl Topic {
@@ -58,9 +58,19 @@ impl Topic {
         SyncReport { outcome, keeper_answered: sync.has_keeper_answered() }
     }
 
+    /// Whether a call of `sync` has reported that the topic has closed by itself.
+    pub(crate) fn is_close_reported(&self) -> bool {
+        self.inner.closer.notice() == CloseNotice::Reported
+    }
+
+    /// Whether the program has closed or left the topic, and the topic has stopped.
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.state().is_none() && self.inner.closer.notice() == CloseNotice::Requested
+    }
+
     pub(crate) fn begin_sync(&self) -> TopicSync {
         let since = self.inner.outbound.features().map_or(0, |features| features.delivery.replica().stamp());
-        TopicSync { topic: self.clone(), since, lost: Outbox::new() }
+        TopicSync { topic: self.clone(), since, lost: Outbox::new(), has_closed: self.state().is_none() }
     }
 
     /// Waits until other members have this node's messages and writes, before the node leaves a managed topic.
@@ -82,6 +92,8 @@ pub(crate) struct TopicSync {
     since: Stamp,
     /// The call's messages, if some of them are lost.
     lost: Outbox,
+    /// Whether the topic has closed before its part was done.
+    pub(crate) has_closed: bool,
 }
 
 impl TopicSync {
@@ -91,18 +103,51 @@ impl TopicSync {
             Some(self.topic.inner.outbound.sync().await)
         };
         let answer = self.topic.inner.parts.token.run_until_cancelled(sync).await.flatten();
-        let Some((outbox, outcome)) = answer else { return SyncOutcome::TopicClosed };
+        let Some((outbox, outcome)) = answer else {
+            self.has_closed = true;
+            return SyncOutcome::TopicClosed;
+        };
         match outcome {
             SyncOutcome::Complete => self.note_answered(&outbox),
             SyncOutcome::MessagesLost => self.lost = outbox,
+            SyncOutcome::TopicClosed => self.has_closed = true,
             _ => {}
         }
         outcome
     }
 
     /// No later call reports the loss. So nothing may be awaited between this and telling the program.
-    pub(crate) fn accept_loss(&self) {
+    fn accept_loss(&self) {
         self.note_answered(&self.lost);
+    }
+
+    /// Records that the program gets this outcome next. If the caller stops waiting, the next call reports it.
+    pub(crate) async fn accept(topics: &[Self], outcome: SyncOutcome) {
+        if outcome == SyncOutcome::TopicClosed {
+            for sync in topics.iter().filter(|sync| sync.has_closed) {
+                sync.topic.inner.closer.advance_notice(CloseNotice::Reported);
+            }
+        }
+        if outcome != SyncOutcome::MessagesLost {
+            return;
+        }
+
+        let mut unreported = UnreportedLosses(topics);
+        for sync in topics {
+            sync.accept_loss();
+            sync.write_receipts().await;
+        }
+        unreported.0 = &[];
+    }
+
+    /// A suspended log would write them only when it resumes, which the process of a background job never does.
+    fn write_receipts(&self) -> impl Future<Output = ()> + use<> {
+        let log = self.topic.own_log().filter(|_| !self.lost.is_empty()).cloned();
+        async move {
+            if let Some(log) = log {
+                log.with_file(std::future::ready(())).await;
+            }
+        }
     }
 
     pub(crate) fn has_keeper_answered(&self) -> bool {
@@ -112,6 +157,19 @@ impl TopicSync {
     fn note_answered(&self, outbox: &Outbox) {
         if let Some(features) = self.topic.inner.outbound.features() {
             features.delivery.update(|replica| replica.note_answered(outbox));
+        }
+    }
+}
+
+/// Makes the reports of these losses due again when it is dropped.
+struct UnreportedLosses<'a>(&'a [TopicSync]);
+
+impl Drop for UnreportedLosses<'_> {
+    fn drop(&mut self) {
+        for sync in self.0 {
+            let Some(features) = sync.topic.inner.outbound.features() else { continue };
+            features.delivery.update(|replica| replica.note_unanswered(&sync.lost));
+            sync.topic.inner.runtime.spawn(sync.write_receipts());
         }
     }
 }

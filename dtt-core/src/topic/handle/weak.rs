@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use super::{Inner, Topic};
+use crate::topic::closer::CloseNotice;
 
 /// A reference to a topic that does not keep it alive.
 #[derive(Debug, Clone)]
@@ -10,8 +11,13 @@ pub(crate) struct WeakTopic(Weak<Inner>);
 
 impl WeakTopic {
     pub(crate) fn upgrade(&self) -> Option<Topic> {
-        let inner = self.0.upgrade()?;
-        Some(Topic { inner, first: Arc::default() }).filter(|topic| !topic.has_ended())
+        self.upgrade_for_sync().filter(|topic| !topic.has_ended())
+    }
+
+    /// Also returns a topic that has closed by itself, until the program closes or drops it.
+    pub(crate) fn upgrade_for_sync(&self) -> Option<Topic> {
+        let topic = Topic { inner: self.0.upgrade()?, first: Arc::default() };
+        (!topic.has_ended() || topic.inner.closer.notice() != CloseNotice::Requested).then_some(topic)
     }
 }
 

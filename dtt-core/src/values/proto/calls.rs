@@ -9,7 +9,7 @@ use crate::{
     base::{active_map::ActiveMap, ids::PeerId},
     delivery::{
         LinkView, Stamp,
-        confirmation::{Facts, NamedKeeper, Quorum, State, judge},
+        confirmation::{Facts, Quorum, State, judge},
     },
     wire::v2::values::{KeyHash, Rank, Role, Write},
 };
@@ -151,14 +151,22 @@ impl Facts for WriteFacts<'_> {
         false
     }
 
-    fn named_keeper(&self) -> Option<NamedKeeper> {
-        let answer_of = |keeper: &PeerId| match self.evidence.links.get(keeper) {
-            _ if self.has_receipt(|receipt| receipt.settled) => NamedKeeper::HasStored,
-            Some(link) if may_store(link) => NamedKeeper::MayTake,
-            Some(_) => NamedKeeper::Refuses,
-            None => NamedKeeper::Unreachable,
-        };
-        self.evidence.view.named_keepers.iter().map(answer_of).max()
+    fn has_named_keepers(&self) -> bool {
+        !self.evidence.view.named_keepers.is_empty()
+    }
+
+    fn is_stored_by_named(&self) -> bool {
+        self.has_receipt(|receipt| receipt.settled)
+    }
+
+    fn may_be_stored_by_named(&self) -> bool {
+        let refuses = |link: &Link| link.state == LinkState::Unsupported || link.status().is_some_and(|it| it.is_full);
+        self.evidence.view.named_keepers.iter().any(|keeper| !self.evidence.links.get(keeper).is_some_and(refuses))
+    }
+
+    /// A stranded write is not given up, since every later `sync` asks for it again.
+    fn awaits_absent_keeper(&self) -> bool {
+        false
     }
 
     fn may_be_stored(&self) -> bool {

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use super::table::Table;
 use crate::{
     base::reconcile::Summary,
-    delivery::{OpenLink, Stamp},
+    delivery::{OpenLink, Stamp, TableKind},
     wire::v2::{
         filter::Filter,
-        values::{Digest, KeyHash, MAX_NAMED, Rank, Request, Role, Status, WatchValues, Write},
+        values::{Coverage, Digest, KeyHash, MAX_NAMED, Rank, Request, Role, Status, WatchValues, Write},
     },
 };
 
@@ -100,6 +100,14 @@ impl Link {
 
     pub(super) fn status(&self) -> Option<Status> {
         if let LinkState::Connected(status) = self.state { Some(status) } else { None }
+    }
+
+    pub(super) fn table(&self) -> TableKind {
+        match self.status() {
+            Some(Status { coverage: Some(Coverage::Filtered), .. }) => TableKind::Filtered,
+            Some(Status { role: Role::Passive, .. }) => TableKind::OfLeaf,
+            _ => TableKind::Whole,
+        }
     }
 
     /// Whether the peer's release knows filters and tracked keys.

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     base::{active_map::ActiveMap, ids::PeerId},
-    delivery::{Demand, LinkView, Stamp},
+    delivery::{Demand, LinkView, Stamp, TableKind},
     store::{RowKey, RowState, ValueRow},
     wire::v2::values::{KeyHash, Rank, Record, Role, WatchValues, Write},
 };
@@ -39,11 +39,7 @@ pub(crate) enum Report {
         peer: PeerId,
         generation: Stamp,
         round: Stamp,
-    },
-    /// The peer has `values.keys`, so its rounds do not show what other members have.
-    Filtered {
-        peer: PeerId,
-        generation: Stamp,
+        table: TableKind,
     },
     WatchEnded {
         peer: PeerId,
@@ -236,7 +232,7 @@ impl Machine {
                 if state == RowState::Unconfirmed {
                     self.note_written(key, record.rank());
                 }
-                self.notify(&record, !self.view.has_caught_up);
+                self.notify(&record, Arrival::Fetched);
                 self.insert(record, None, None);
                 self.has_unannounced = true;
             }
@@ -308,7 +304,7 @@ impl Machine {
                 self.decline(from, growth);
                 continue;
             }
-            self.notify(&record, !self.view.has_caught_up && arrival != Arrival::Pushed);
+            self.notify(&record, arrival);
             let form = self.form_of(from, arrival);
             self.store(&record);
             self.insert(record, form, Some(from.peer));
@@ -335,7 +331,8 @@ impl Machine {
 
     /// Tells the watches of the next winner, unless it deletes a key without a value. A new member would otherwise be told of every key
     /// that was ever deleted, since nothing shows whether that was before its join.
-    fn notify(&mut self, record: &Record, is_replayed: bool) {
+    fn notify(&mut self, record: &Record, arrival: Arrival) {
+        let is_replayed = arrival == Arrival::Fetched && self.view.replayed.includes(record.sent_ms());
         if record.has_content() || self.table.get(&record.key_hash()).is_some_and(Record::has_content) {
             self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false, is_replayed }));
         }
@@ -414,7 +411,7 @@ impl Machine {
         let accepted: Vec<Record> = self.voided.values().filter(|record| is_accepted(record)).cloned().collect();
         for record in accepted {
             if self.lacks(&record) {
-                self.notify(&record, !self.view.has_caught_up);
+                self.notify(&record, Arrival::Fetched);
                 self.store(&record);
                 self.insert(record, Some(Form::Offer), None);
             }

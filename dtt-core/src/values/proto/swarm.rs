@@ -116,7 +116,6 @@ impl Swarm {
                 Effect::Notify(change) => member.changes.push(change),
                 Effect::Report(Report::Reconciled { peer, round, .. }) => _ = member.rounds.insert(peer, round),
                 Effect::Report(Report::WatchEnded { peer, .. }) => *member.generations.entry(peer).or_default() += 1,
-                Effect::Report(Report::Filtered { .. }) => {}
                 Effect::Report(Report::Demand(demand)) => member.demand = demand,
             }
         }

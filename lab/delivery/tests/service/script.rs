@@ -19,6 +19,7 @@ use crate::{
 };
 
 pub(crate) const JOB: &str = "delivery.publish_only=true";
+pub(crate) const OUTBOX: &str = "delivery.publish_only=true,log.path=/log,log.outbox=true";
 
 /// Its processes have the same key and disk.
 pub(crate) struct Machine {

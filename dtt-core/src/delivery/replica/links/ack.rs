@@ -13,6 +13,8 @@ pub(crate) struct Ack {
     pub(crate) declined: Ranges,
     pub(crate) end: u64,
     pub(crate) settled: u64,
+    /// The number after the last one that the peer holds.
+    pub(crate) held_end: u64,
     /// When `settled` last rose.
     pub(crate) advanced_at: Option<Millis>,
 }
@@ -36,6 +38,13 @@ impl Ack {
             self.advanced_at = Some(now);
         }
         self.settled = have.settled;
+        self.held_end = have.held.end().unwrap_or(0);
+    }
+
+    /// The newest numbers, which a keeper has received and has neither written nor declined, as while its disk is full.
+    pub(crate) fn unwritten(&self) -> Ranges {
+        let decided_end = self.confirmed.end().max(self.trimmed.end()).max(self.declined.end());
+        Ranges::of(0, self.held_end).without(&Ranges::of(0, decided_end.unwrap_or(0)))
     }
 
     /// Whether the peer has stored or delivered a message.

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     base::{ids::SessionId, ranges::Ranges, timeline::Millis},
     delivery::{
-        replica::io::Stamp,
+        replica::io::{Stamp, TableKind},
         timers::{self, ms},
     },
     gossip::NeighborKind,
@@ -57,6 +57,7 @@ impl Default for State {
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
     pub(crate) number: u64,
+    pub(crate) requested_at: Option<Millis>,
     /// When the round began that is under way.
     pub(crate) round: Option<Stamp>,
     /// The watch acknowledges this node's sessions from this one on. `None` until the request is made.
@@ -111,8 +112,7 @@ pub(crate) struct Rounds {
 struct ValueRounds {
     /// When the latest one began.
     answered: Stamp,
-    /// Whether the peer has `values.keys`.
-    is_filtered: bool,
+    table: TableKind,
 }
 
 /// How far the watch of a peer has come.
@@ -196,12 +196,9 @@ impl Link {
         }
     }
 
-    pub(crate) fn end_round_of_values(&mut self, round: Stamp) {
+    pub(crate) fn end_round_of_values(&mut self, round: Stamp, table: TableKind) {
+        self.values.table = table;
         self.values.answered = self.values.answered.max(round);
-    }
-
-    pub(crate) fn note_filtered_values(&mut self) {
-        self.values.is_filtered = true;
     }
 
     /// The watch of the peer's messages has ended, or is given up.
@@ -478,9 +475,9 @@ impl Link {
         self.rounds.has_searched && self.answered(subject) >= since
     }
 
-    /// Whether the peer has chosen to hold only a part, so that its answer is no evidence of having caught up.
-    pub(crate) fn is_filtered(&self, subject: Subject) -> bool {
-        subject == Subject::Values && self.values.is_filtered
+    /// What the peer's last round of values has covered. A keeper whose disk fails acknowledges as little as a leaf, but has all values.
+    pub(crate) fn table(&self) -> TableKind {
+        if self.is_keeper() { TableKind::Whole } else { self.values.table }
     }
 
     pub(crate) fn has_failed(&self, since: Stamp) -> bool {

@@ -109,7 +109,9 @@ impl Links {
                 facts.required_answered = facts.required_answered.max(link.answered(subject));
             }
         }
-        if link.upload() == Upload::Complete && link.is_reconciled() {
+
+        let counts_for_sync = self.required.is_empty() || self.required.contains(&peer);
+        if counts_for_sync && link.upload() == Upload::Complete && link.is_reconciled() {
             self.uploaded = self.uploaded.max(link.answered(Subject::Messages));
         }
     }
@@ -150,6 +152,10 @@ impl Links {
 
     pub(super) fn get(&self, peer: &PeerId) -> Option<&Link> {
         self.by_peer.get(peer)
+    }
+
+    pub(super) fn is_reconciled(&self, peer: &PeerId) -> bool {
+        self.get(peer).is_some_and(Link::is_reconciled)
     }
 
     pub(super) fn get_mut(&mut self, peer: &PeerId) -> Option<&mut Link> {

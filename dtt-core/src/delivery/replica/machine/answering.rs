@@ -70,6 +70,11 @@ impl Replica {
         ledger::note_answered(&mut self.index, outbox);
     }
 
+    /// The program has not got that answer after all.
+    pub(crate) fn note_unanswered(&mut self, outbox: &Outbox) {
+        ledger::note_unanswered(&mut self.index, outbox);
+    }
+
     /// The caller has stopped waiting.
     pub(crate) fn cancel(&mut self, call: CallId) {
         self.confirms.remove(&call);
@@ -99,6 +104,7 @@ impl Replica {
             ledger: &self.ledger,
             index: &self.index,
             links: &self.links,
+            directory: &self.directory,
             is_searching: self.search.is_running(),
             is_paused: self.is_paused,
         }
@@ -113,6 +119,12 @@ impl Replica {
         let needs_keepers = self.catch_ups().any(|it| it.is_asking() && it.needs_listed_keepers(&sources));
         if has_met && needs_keepers || self.demand.awaits_keepers {
             self.directory.link_to_all(self.now, &mut self.links);
+        }
+        if has_met
+            && needs_keepers
+            && let Some(deadline) = self.directory.note_dials(self.now)
+        {
+            self.run_by(deadline);
         }
         if is_asking {
             let is_source = |link: &Link| link.is_keeper() || link.source_for(Stamp::MAX).is_some();
@@ -226,12 +238,14 @@ impl Replica {
         // The newest message is confirmed last, so a call that has to wait looks at one session.
         for (id, numbers) in sync.unstored.iter().rev() {
             let unstored = self.evidence().unstored(id, numbers);
-            if !unstored.is_empty() && self.needs_distant_keepers(sync.since, id, &unstored, 1) {
+            // A named keeper may still get from another keeper what this node no longer holds.
+            let is_stranded = self.evidence().state(id, numbers, Quorum::Named) == State::Stranded;
+            if is_stranded || !unstored.is_empty() && self.needs_distant_keepers(sync.since, id, &unstored, 1) {
                 self.directory.link_to_all(self.now, &mut self.links);
             }
             match self.evidence().state(id, numbers, Quorum::Named) {
                 State::Pending => return None,
-                State::Stranded => stranded += self.evidence().undelivered(id, &unstored).count(),
+                State::Stranded => stranded += self.evidence().unconfirmed(id, numbers).count(),
                 State::Stored | State::StoredEarlier | State::Delivered => {}
             }
         }

@@ -151,6 +151,7 @@ impl Replica {
 
     /// A dial has failed. Only a member that reaches others may blame the peer for that.
     pub(super) fn suspect(&mut self, peer: PeerId) {
+        self.directory.note_failure(&peer);
         if self.has_reconciled_neighbor() && self.directory.suspect(self.now, peer) {
             self.watchers.directory_changed();
         }

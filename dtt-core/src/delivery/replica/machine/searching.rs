@@ -13,6 +13,11 @@ use crate::{
 
 impl Replica {
     pub(crate) fn set_findings(&mut self, findings: &Findings) {
+        if self.directory.contacts != findings.contacts {
+            self.directory.contacts.clone_from(&findings.contacts);
+            self.run_by(self.now);
+        }
+
         if self.search.update(findings, self.has_neighbors()) && !self.is_paused {
             self.search.begin(self.now, self.index.own.author);
             self.actions.push_back(Action::Search(SearchEvent::Began));

@@ -3,11 +3,11 @@
 
 use super::Replica;
 use crate::{
-    base::{ids::PeerId, sync_report::SyncOutcome},
+    base::{ids::PeerId, sync_report::SyncOutcome, timeline::Millis},
     config::DeliveryConfig,
     delivery::replica::{
         catch_up::{CatchUp, Scope},
-        io::{Action, CallId, Demand, LinkView, OpenLink, Purpose, Stamp},
+        io::{Action, CallId, Demand, LinkView, OpenLink, Purpose, Replayed, Stamp, TableKind},
         links::Links,
     },
 };
@@ -16,23 +16,33 @@ use crate::{
 #[derive(Debug, Default)]
 pub(super) enum Replay {
     /// The node is a leaf, whose rounds have covered only its own keys.
+    #[default]
     NotBegun,
     /// The program reads no values, so the catch-up opens no link. Otherwise each join would dial all keepers.
-    Unobserved(CatchUp),
-    Observed(CatchUp),
-    #[default]
-    Ended,
+    Unobserved {
+        catch_up: CatchUp,
+        began: Millis,
+    },
+    Observed {
+        catch_up: CatchUp,
+        began: Millis,
+    },
+    Ended(Replayed),
 }
 
 impl Replay {
-    const SCOPE: Scope = Scope::Values(Purpose::Read);
+    const SCOPE: Scope = Scope::Values(Purpose::Replay);
 
     pub(super) fn new(config: &DeliveryConfig) -> Self {
-        if config.publish_only() { Self::NotBegun } else { Self::Unobserved(CatchUp::new(Links::START, Self::SCOPE)) }
+        if config.publish_only() {
+            Self::NotBegun
+        } else {
+            Self::Unobserved { catch_up: CatchUp::new(Links::START, Self::SCOPE), began: 0 }
+        }
     }
 
     pub(super) fn observed(&self) -> Option<&CatchUp> {
-        if let Self::Observed(catch_up) = self { Some(catch_up) } else { None }
+        if let Self::Observed { catch_up, .. } = self { Some(catch_up) } else { None }
     }
 }
 
@@ -52,10 +62,12 @@ impl Replica {
             Replay::NotBegun => {
                 let since = self.links.tick();
                 begun = Some(since);
-                Replay::Observed(CatchUp::new(since, Replay::SCOPE))
+                Replay::Observed { catch_up: CatchUp::new(since, Replay::SCOPE), began: self.now }
             }
-            Replay::Unobserved(catch_up) | Replay::Observed(catch_up) => Replay::Observed(catch_up),
-            Replay::Ended => return None,
+            Replay::Unobserved { catch_up, began } | Replay::Observed { catch_up, began } => {
+                Replay::Observed { catch_up, began }
+            }
+            ended @ Replay::Ended(_) => ended,
         };
         self.run_by(self.now);
         begun
@@ -66,10 +78,13 @@ impl Replica {
         let mut calls = std::mem::take(&mut self.value_calls);
         let mut answers = Vec::new();
         let sources = self.sources();
-        if let Replay::Unobserved(catch_up) | Replay::Observed(catch_up) = &mut replay
+        if let Replay::Unobserved { catch_up, began } | Replay::Observed { catch_up, began } = &mut replay
             && catch_up.has_ended(&self.index, &sources)
         {
-            replay = Replay::Ended;
+            replay = Replay::Ended(match catch_up.has_unreached_contact(&sources) {
+                true => Replayed::WrittenBefore(self.to_unix(*began) as u64),
+                false => Replayed::None,
+            });
         }
         for (call, catch_up) in calls.extract_if(.., |_, catch_up| catch_up.has_ended(&self.index, &sources)) {
             let outcome =
@@ -82,18 +97,11 @@ impl Replica {
     }
 
     /// The table has all that a peer had at this stamp.
-    pub(crate) fn values_reconciled(&mut self, peer: PeerId, generation: Stamp, round: Stamp) {
+    pub(crate) fn values_reconciled(&mut self, peer: PeerId, generation: Stamp, round: Stamp, table: TableKind) {
         if let Some(link) = self.links.get_mut(&peer).filter(|link| link.generation() == generation) {
-            link.end_round_of_values(round);
+            link.end_round_of_values(round, table);
             self.links.note_keeper_facts(peer);
             self.run_by(self.now);
-        }
-    }
-
-    /// A peer has `values.keys`.
-    pub(crate) fn values_filtered(&mut self, peer: PeerId, generation: Stamp) {
-        if let Some(link) = self.links.get_mut(&peer).filter(|link| link.generation() == generation) {
-            link.note_filtered_values();
         }
     }
 
@@ -115,14 +123,14 @@ impl Replica {
 
     /// Brings the one view that the values have up to date. Returns whether it has changed.
     pub(crate) fn update_link_view(&mut self, view: &mut LinkView) -> bool {
-        let before = (view.may_find_keeper, view.is_isolated, view.has_caught_up);
+        let before = (view.may_find_keeper, view.is_isolated, view.replayed);
         let evidence = self.evidence();
         let has_untried_keeper = self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
         view.may_find_keeper = evidence.may_find_keeper() || has_untried_keeper && !evidence.is_offline();
         view.is_isolated = self.links.is_isolated();
-        view.has_caught_up = matches!(self.replay, Replay::Ended);
+        view.replayed = if let Replay::Ended(replayed) = self.replay { replayed } else { Replayed::All };
         view.named_keepers.clone_from(&self.links.required);
-        let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.has_caught_up);
+        let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.replayed);
         let deactivated = std::mem::take(&mut self.links.deactivated);
         for peer in self.links.active_remote().map(|(peer, _)| peer).chain(&deactivated) {
             match (view.links.binary_search_by_key(peer, |link| link.peer), self.open_link(peer)) {

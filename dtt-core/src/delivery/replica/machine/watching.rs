@@ -14,6 +14,7 @@ use crate::{
             io::{Output, Summary, TaskId},
             ledger,
             links::{Link, Links, Reason, Upload},
+            session::History,
             watchers,
         },
         timers::{self, ms},
@@ -58,11 +59,13 @@ impl Replica {
             ack_mode: self.ack_mode,
         };
         let round = self.links.clock();
+        let now = self.now;
         if let Some(link) = self.watched(task) {
             // The search and the catch-ups need the directory of each member that they ask.
             watch.is_neighbor |=
                 link.stored_reasons().contains(Reason::Search) || link.source_for(Links::START).is_some();
             if let Some(open) = link.watch_mut() {
+                open.requested_at = Some(now);
                 open.own_from = Some(own_from);
                 open.ack_mode = Some(watch.ack_mode);
                 open.round = Some(round);
@@ -114,6 +117,7 @@ impl Replica {
         let Some(link) = self.watched(task) else { return };
         link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
         let misses_a_call = link.omits_acks_of(own_from);
+        self.directory.note_response(&task.peer);
         self.retain_messages_for(task.peer);
         self.is_mixed |= hello.keeper.is_none();
         self.note_accepted_clock();
@@ -130,6 +134,11 @@ impl Replica {
         let was_reconciled = link.is_reconciled();
         link.end_round(now, stamp, search);
         if link.is_reconciled() && !was_reconciled {
+            let requested_at = link.watch().and_then(|watch| watch.requested_at).unwrap_or(now);
+            if self.search.is_running() || self.index.window.history == History::Collecting {
+                self.index.window.age_error = self.index.window.age_error.max(now - requested_at);
+            }
+
             self.search.note_tried(task.peer);
             self.startup.peer_reconciled(now, &mut self.index, &self.links);
         }

@@ -11,7 +11,7 @@ use crate::{
         interest::Interest,
         link::{Link, LinkState, OpenWatch},
     },
-    wire::v2::values::{Coverage, Rank, Request, Status, Update, WatchValues, Write},
+    wire::v2::values::{Rank, Request, Status, Update, WatchValues, Write},
 };
 
 /// A reconciliation that brings more winners announces the rest by the table's digest. The watchers of a newcomer mostly have them all.
@@ -196,9 +196,6 @@ impl Machine {
         let differs = status.digest.is_some() && status.digest != self.table.select(link.filters()).digest();
         // The digest of a filtered watch says nothing of other keys.
         let has_news = differs || has_keys_to_fetch && !link.filters().is_empty();
-        if before.is_none() && status.coverage == Some(Coverage::Filtered) {
-            self.effects.push(Effect::Report(Report::Filtered { peer: handle.peer, generation: link.generation }));
-        }
         if before.map(|before| before.role) != Some(status.role) {
             link.watch.forget_acks();
             for call in self.calls.values() {
@@ -287,20 +284,17 @@ impl Machine {
 
     fn note_reconciled(&mut self, handle: Handle, round: Stamp) {
         let Some(link) = self.link(handle) else { return };
-        let is_filtered = link.status().is_some_and(|status| status.coverage == Some(Coverage::Filtered));
         if link.watch.needs_room.is_some() {
             self.declined_in = self.declined_in.max(round);
         }
-        if !is_filtered {
-            self.reconciled = self.reconciled.max(round);
-        }
+        self.reconciled = self.reconciled.max(round);
         self.report_round(handle, round);
         self.is_changed = true;
     }
 
     fn report_round(&mut self, handle: Handle, round: Stamp) {
         let Some(link) = self.link(handle) else { return };
-        let report = Report::Reconciled { peer: handle.peer, generation: link.generation, round };
+        let report = Report::Reconciled { peer: handle.peer, generation: link.generation, round, table: link.table() };
         self.effects.push(Effect::Report(report));
     }
 

@@ -61,7 +61,8 @@ fn only_a_reset_of_the_request_by_a_peer_that_does_not_watch_this_node_shows_an_
         solo.reports();
         solo.with(|it| it.watch_ended(link, was_reset));
         solo.catch_up(5);
-        let answers = [1, 5].map(|round| Report::Reconciled { peer: [1; 32], generation: 0, round });
+        let answers =
+            [1, 5].map(|round| Report::Reconciled { peer: [1; 32], generation: 0, round, table: Default::default() });
         let failure = [Report::WatchEnded { peer: [1; 32], generation: 0 }];
         assert_eq!(solo.reports(), if is_earlier { &answers[..] } else { &failure });
         assert_eq!(solo.with(|it| it.begin_watch(link)), None);

@@ -140,3 +140,41 @@ fn the_history_has_the_newest_messages_of_two_authors() {
         }
     });
 }
+
+/// An age does not grow on its way from a distant keeper, so the last message looks newer than the meeting of the two newcomers.
+async fn assert_last_message_is_history(world: &mut World, ticket_of: fn(&Member) -> Ticket, options: &str) {
+    let (_machine, keeper) = distant_keeper(world).await;
+    keeper.publish(numbered(3..4, 4)).await;
+    sleep(seconds(0.02)).await;
+
+    for newcomer in start_together(world, &ticket_of(&keeper), options).await {
+        let mut events = newcomer.call(|topic| async move { topic.subscribe() }).await;
+        assert_eq!(History::read(&mut events).await.counts(), (4, 0, 0));
+    }
+}
+
+/// Seed 55170624.
+#[test]
+fn a_message_from_just_before_the_join_is_history_if_the_ticket_names_the_keeper() {
+    simulate(async |mut world| {
+        for options in ["delivery.history=100", "delivery.history_age=1h"] {
+            assert_last_message_is_history(&mut world, Member::invitation, options).await;
+        }
+    });
+}
+
+/// Seed 55170674.
+#[test]
+fn a_message_from_just_before_the_join_is_history_if_the_dht_leads_to_the_keeper() {
+    simulate(async |mut world| {
+        assert_last_message_is_history(&mut world, Member::ticket, "delivery.history=100").await
+    });
+}
+
+/// Seed 55170753.
+#[test]
+fn a_message_from_just_before_the_join_is_history_for_newcomers_with_logs() {
+    simulate(async |mut world| {
+        assert_last_message_is_history(&mut world, Member::invitation, "delivery.history=100,log.path=/log").await;
+    });
+}

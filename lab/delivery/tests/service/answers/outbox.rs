@@ -123,3 +123,38 @@ fn a_write_that_the_keeper_has_no_room_for_says_so() {
         assert!(error.kind() == ErrorKind::Timeout && error.to_string().contains("values.size"), "{error}");
     });
 }
+
+#[test]
+fn an_outbox_beside_a_dashboard_waits_for_a_keeper_that_it_knows_or_has_in_its_ticket() {
+    simulate(async |mut world| {
+        for has_met_keeper in [true, false] {
+            let machine = Machine::new(&mut world);
+            let keeper = machine.found().await;
+            let ticket = keeper.invitation();
+            machine.set_cut_off(!has_met_keeper);
+            let sensor = world.peer().await.join_with(&ticket, with_options(OUTBOX)).await;
+            sleep(seconds(10.0)).await;
+            keeper.exit().await;
+            machine.set_cut_off(false);
+
+            sensor.publish(numbered(0..5, 4)).await;
+            sleep(seconds(10.0)).await;
+            let _dashboard = world.peer().await.meet(&sensor).await;
+            assert_eq!(report(&sensor).await, (SyncOutcome::TimedOut, false));
+
+            let _keeper = restart(&machine, &ticket, with_log()).await;
+            assert_eq!(report(&sensor).await, (SyncOutcome::Complete, true));
+            assert_eq!(machine.durable(&ticket).await, [0, 1, 2, 3, 4]);
+        }
+    });
+}
+
+#[test]
+fn an_outbox_reports_what_its_only_keeper_declines() {
+    simulate(async |mut world| {
+        let keeper = world.peer().await.join_with(&Ticket::random(), with_options(PICKY_KEEPER)).await;
+        let sensor = world.peer().await.meet_with(&keeper, with_options(OUTBOX)).await;
+        sensor.publish(numbered(0..1, LARGE)).await;
+        assert_eq!(report(&sensor).await.0, SyncOutcome::MessagesLost);
+    });
+}

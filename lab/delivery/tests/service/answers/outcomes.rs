@@ -2,8 +2,11 @@
 
 use std::{future::poll_fn, pin::pin, task::Poll};
 
+use dtt_core::Role;
+
 use super::*;
 use crate::{
+    access::scripted::{remove, team},
     machine::lock,
     values::{set, values},
 };
@@ -101,5 +104,106 @@ fn a_call_that_is_canceled_while_the_node_is_suspended_again_leaves_the_loss_to_
         author.peer.run(cancel).await;
         assert_eq!(report(&author).await.0, SyncOutcome::MessagesLost);
         assert_eq!(report(&author).await.0, SyncOutcome::Complete);
+    });
+}
+
+async fn suspend(member: &Member) {
+    let node = member.peer.node.clone();
+    member.peer.run(async move { node.suspend().await }).await;
+}
+
+#[test]
+fn a_job_that_is_killed_while_suspended_reports_a_loss_once() {
+    simulate(async |mut world| {
+        let keeper = world.peer().await.join_with(&Ticket::random(), with_options(PICKY_KEEPER)).await;
+        let machine = Machine::new(&mut world);
+        let mut job = machine.meet(&keeper).await;
+        job.publish(numbered(0..1, LARGE)).await;
+
+        for outcome in [SyncOutcome::MessagesLost, SyncOutcome::Complete] {
+            suspend(&job).await;
+            assert_eq!(report(&job).await.0, outcome);
+            job.kill();
+            job = machine.meet(&keeper).await;
+        }
+    });
+}
+
+#[test]
+fn a_call_that_is_canceled_while_its_log_records_the_report_leaves_the_loss_to_the_next_run() {
+    simulate(async |mut world| {
+        let keeper = world.peer().await.join_with(&Ticket::random(), with_options(PICKY_KEEPER)).await;
+        let machine = Machine::new(&mut world);
+        let job = machine.meet(&keeper).await;
+        job.publish(numbered(0..1, LARGE)).await;
+        suspend(&job).await;
+
+        let node = job.peer.node.clone();
+        let cancel = async move {
+            let mut call = pin!(node.sync(LONG));
+            for is_paused in [true, false] {
+                while node.is_paused() == is_paused {
+                    assert!(poll_fn(|cx| Poll::Ready(call.as_mut().poll(cx).is_pending())).await);
+                    sleep(seconds(0.001)).await;
+                }
+            }
+
+            // The node is suspended by then, so the next poll begins the write.
+            sleep(seconds(10.0)).await;
+            assert!(poll_fn(|cx| Poll::Ready(call.as_mut().poll(cx).is_pending())).await);
+            sleep(seconds(10.0)).await;
+        };
+        job.peer.run(cancel).await;
+        sleep(seconds(1.0)).await;
+        job.kill();
+
+        assert_eq!(report(&machine.meet(&keeper).await).await.0, SyncOutcome::MessagesLost);
+    });
+}
+
+#[test]
+fn a_removal_between_two_calls_is_reported_until_the_program_closes_or_drops_the_topic() {
+    simulate(async |mut world| {
+        let (_, [owner, closes, drops, leaves]) = team(&mut world, &[Role::Writer; 3]).await;
+        for device in [&closes, &drops] {
+            remove(&owner, device).await.unwrap();
+            sleep(seconds(10.0)).await;
+            assert_eq!(report(device).await, (SyncOutcome::TopicClosed, false));
+            assert_eq!(report(device).await, (SyncOutcome::TopicClosed, false));
+        }
+
+        closes.close(false).await;
+        assert!(sync(&closes).await);
+
+        let Member { peer, topic } = drops;
+        drop(topic);
+        let node = peer.node.clone();
+        assert!(peer.run(async move { node.sync(LONG).await.unwrap() }).await);
+
+        remove(&leaves, &leaves).await.unwrap();
+        sleep(seconds(10.0)).await;
+        assert!(sync(&leaves).await);
+    });
+}
+
+#[test]
+fn beside_an_open_topic_a_removal_is_reported_once() {
+    simulate(async |mut world| {
+        let (_, [owner, awake, asleep]) = team(&mut world, &[Role::Writer; 2]).await;
+        let host = world.peer().await.join(&Ticket::random()).await;
+        let others = [awake.peer.meet(&host).await, asleep.peer.meet(&host).await];
+        suspend(&asleep).await;
+
+        for (device, other) in [awake, asleep].iter().zip(others) {
+            remove(&owner, device).await.unwrap();
+            sleep(seconds(10.0)).await;
+            // A join sweeps the node's list of topics.
+            device.peer.join(&host.ticket()).await;
+            assert_eq!(report(device).await.0, SyncOutcome::TopicClosed);
+            assert_eq!(report(device).await.0, SyncOutcome::Complete);
+
+            other.close(false).await;
+            assert_eq!(report(device).await.0, SyncOutcome::TopicClosed);
+        }
     });
 }

@@ -51,3 +51,53 @@ fn a_watcher_that_has_been_alone_gets_its_first_neighbors_table_as_replayed_and_
         }
     });
 }
+
+#[test]
+fn an_old_command_is_replayed_whomever_a_door_meets_before_its_keeper() {
+    simulate(async |mut world| {
+        const FILTERED: &str = "delivery.publish_only=true,values.keys=door";
+        const MEMBER: &str = "delivery.publish_only=false";
+        let cases = [(FILTERED, JOB), (JOB, JOB), (MEMBER, JOB), (FILTERED, MEMBER), (FILTERED, "log.path=/log")];
+
+        for (own, other) in cases {
+            let machine = Machine::new(&mut world);
+            let keeper = machine.found().await;
+            let ticket = keeper.invitation();
+            set(&keeper, "door", "open").await.unwrap();
+            keeper.exit().await;
+
+            let _other = world.peer().await.join_with(&ticket, with_options(other)).await;
+            // Among leaves, the flag needs no clock.
+            let clock_offset = if own != MEMBER && other == JOB { -60 } else { 0 };
+            let door = world.peer_with(dtt_core::generate_secret_key(), clock_offset).await;
+            let door = door.join_with(&ticket, with_options(own)).await;
+            let watch = watch(&door).await;
+            door.topic.joined().await.unwrap();
+            assert_eq!(values(&door).await.is_err(), (own, other) == (FILTERED, JOB), "{own} beside {other}");
+
+            let keeper = restart(&machine, &ticket, with_log()).await;
+            assert!(is_next_replayed(&watch).await, "{own} beside {other}");
+
+            sleep(seconds(90.0)).await;
+            set(&keeper, "door", vec![0; LARGE]).await.unwrap();
+            assert!(!is_next_replayed(&watch).await, "{own} beside {other}");
+        }
+    });
+}
+
+#[test]
+fn a_stale_ticket_does_not_make_a_new_value_replayed() {
+    simulate(async |mut world| {
+        let founder = world.peer().await.join(&Ticket::random()).await;
+        let ticket = founder.invitation();
+        founder.exit().await;
+
+        let writer = world.peer().await.join(&ticket).await;
+        let watcher = world.peer().await.join(&ticket).await;
+        let watch = watch(&watcher).await;
+        values(&watcher).await.unwrap();
+
+        set(&writer, "picture", vec![0; LARGE]).await.unwrap();
+        assert!(!is_next_replayed(&watch).await);
+    });
+}

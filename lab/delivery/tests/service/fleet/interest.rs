@@ -109,18 +109,44 @@ fn a_key_that_another_member_has_overwritten_stays_a_leafs_own_across_restarts()
 }
 
 #[test]
-fn a_filtered_table_is_no_evidence_of_having_caught_up() {
+fn a_filtered_table_is_no_evidence_while_the_keeper_in_the_ticket_is_away() {
     simulate(async |mut world| {
         let (machine, keeper) = found_without_dht(&mut world).await;
         let ticket = keeper.invitation();
         set(&keeper, "b", "1").await;
         keeper.exit().await;
         let leaf = world.peer().await.join_with(&ticket, with_options(&format!("{JOB},values.keys=a"))).await;
-        let member = world.peer().await.meet(&leaf).await;
+        let member = world.peer().await.join(&ticket).await;
+        introduce(&member, &leaf).await;
         assert_eq!(keys(&member, "#").await, Err(ErrorKind::Timeout));
         let _keeper = machine.start().await.join_with(&ticket, with_log()).await;
         sleep(seconds(90.0)).await;
         assert_eq!(keys(&member, "#").await.unwrap(), ["b"]);
+    });
+}
+
+#[test]
+fn a_keeper_a_controller_and_a_leaf_catch_up_with_only_filtered_devices() {
+    simulate(async |mut world| {
+        let founder = world.peer().await.join(&dtt_core::Ticket::random()).await;
+        let stale = founder.invitation();
+        founder.exit().await;
+
+        let hubs = [
+            (stale, "log.path=/log"),
+            (dtt_core::Ticket::random(), "delivery.publish_only=false"),
+            (dtt_core::Ticket::random(), "delivery.publish_only=true,values.keys=#"),
+        ];
+        for (ticket, options) in hubs {
+            let hub = world.peer().await.join_with(&ticket, with_options(options)).await;
+            let pump = device(&mut world, &hub, "setting").await;
+            set(&pump, "state", "on").await;
+            assert_eq!(keys(&hub, "#").await.unwrap(), ["state"], "{options}");
+            assert!(sync(&hub).await, "{options}");
+
+            set(&hub, "setting", "60").await;
+            assert_eq!(keys(&pump, "setting").await.unwrap(), ["setting"], "{options}");
+        }
     });
 }
 

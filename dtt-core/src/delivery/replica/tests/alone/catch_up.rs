@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{fixtures::*, node::*};
 use crate::{
-    delivery::replica::{CallId, Demand, Departure, OpenLink, Purpose, Replica, Stamp, WantEnd},
+    delivery::replica::{CallId, Demand, Departure, OpenLink, Purpose, Replica, Stamp, WantEnd, io::Replayed},
     store::LogIndex,
     wire::v2::replication::{Hello, SearchStatus, Update},
 };
@@ -38,7 +38,7 @@ impl Node {
 
     fn values_done(&mut self, name: u8, round: Stamp) -> &mut Self {
         let generation = self.link(name).unwrap().generation;
-        self.input(|replica| replica.values_reconciled(peer(name), generation, round));
+        self.input(|replica| replica.values_reconciled(peer(name), generation, round, Default::default()));
         self
     }
 
@@ -78,9 +78,9 @@ fn a_canceled_call_changes_nothing_for_another() {
 }
 
 #[test]
-fn a_listed_keeper_is_waited_for_until_it_has_answered_or_failed_unless_it_is_suspected() {
+fn a_listed_keeper_is_waited_for_until_it_has_answered_or_failed() {
     for (is_suspected, responds, expected) in
-        [(false, true, 900), (false, false, 700), (true, false, 100), (true, true, 900)]
+        [(false, true, 900), (false, false, 700), (true, false, 700), (true, true, 900)]
     {
         let mut node = member();
         let suspicion = Vec::from_iter(is_suspected.then_some((peer(5), node.unix_ms() + 5)));
@@ -91,6 +91,20 @@ fn a_listed_keeper_is_waited_for_until_it_has_answered_or_failed_unless_it_is_su
             node.until(100).done(1).until(700).end_watch(5);
         }
         assert_eq!(node.trace_of(&["call"]), format!("{expected} call 2 true"), "{is_suspected}, {responds}");
+    }
+}
+
+#[test]
+fn a_keeper_that_another_member_suspects_gets_one_second_once_unless_another_keeper_answers() {
+    for (other, expected) in
+        [(PLAIN, "1000 call 2 true, 1500 call 4 true"), (KEEPER, "0 call 2 true, 1500 call 4 true")]
+    {
+        let mut node = member();
+        let suspicion = vec![(peer(5), node.unix_ms() + 5)];
+        node.meet_current(2, other, ESTABLISHED).list([5]).send(1, Update::Keepers(Vec::new(), suspicion));
+
+        node.sync().done(1).done(2).until(1500).sync_as(4).done(1).done(2);
+        assert_eq!(node.trace_of(&["call"]), expected);
     }
 }
 
@@ -145,14 +159,14 @@ fn a_neighbor_that_may_be_alive_is_a_source_until_a_dial_fails() {
 #[test]
 fn the_first_catch_up_on_values_dials_the_keepers_only_if_the_program_reads_values() {
     let mut node = member();
-    assert!(!node.list([5]).replica.link_view().has_caught_up);
-    assert!(node.values_done(1, 1).replica.link_view().has_caught_up);
+    assert_eq!(node.list([5]).replica.link_view().replayed, Replayed::All);
+    assert_ne!(node.values_done(1, 1).replica.link_view().replayed, Replayed::All);
     assert_eq!(node.trace(), "");
 
     let mut node = member();
     node.list([5]).input(Replica::observe_values);
-    assert!(!node.values_done(1, 1).replica.link_view().has_caught_up);
-    assert!(node.hello(5, KEEPER).done(5).values_done(5, 1).replica.link_view().has_caught_up);
+    assert_eq!(node.values_done(1, 1).replica.link_view().replayed, Replayed::All);
+    assert_ne!(node.hello(5, KEEPER).done(5).values_done(5, 1).replica.link_view().replayed, Replayed::All);
 }
 
 #[test]
@@ -278,7 +292,7 @@ fn a_keeper_that_breaks_off_its_first_round_of_values_makes_the_catch_up_partial
             node.input(|replica| replica.values_watch_ended(peer(5), generation));
         }
         assert_eq!((node.link(5), node.trace().as_str()), (None, "0 watch 5, 0 end watch 5"));
-        node.input(|replica| replica.values_reconciled(peer(5), generation, stamp));
+        node.input(|replica| replica.values_reconciled(peer(5), generation, stamp, Default::default()));
         node.until(200).end_watch(5).until(900).hello(5, KEEPER).done(5).values_done(5, stamp);
         assert_eq!(node.trace_of(&["call"]), expected);
     }

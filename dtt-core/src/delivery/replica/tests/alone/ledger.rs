@@ -1,5 +1,7 @@
 //! The states of this node's messages. It has published two at time 1000.
 
+use ed25519_dalek::SigningKey;
+
 use super::{
     fixtures::*,
     node::{KEEPER, PLAIN},
@@ -7,11 +9,13 @@ use super::{
 use crate::{
     delivery::replica::{
         confirmation::{Quorum, State},
+        directory::Directory,
         index::Index,
         ledger::{self, Evidence, Ledger},
         links::{Link, LinkState, Links},
     },
     store::LogIndex,
+    wire::TopicId,
 };
 
 struct Author {
@@ -19,6 +23,7 @@ struct Author {
     index: Index,
     links: Links,
     ledger: Ledger,
+    directory: Directory,
     is_paused: bool,
 }
 
@@ -38,6 +43,7 @@ impl Author {
             index,
             links: Links::new(id.author, has_log, Vec::new()),
             ledger: Ledger::default(),
+            directory: Directory::new(TopicId::new("topic"), SigningKey::from_bytes(&[0; 32])),
             is_paused: false,
         }
     }
@@ -72,6 +78,7 @@ impl Author {
             ledger: &self.ledger,
             index: &self.index,
             links: &self.links,
+            directory: &self.directory,
             is_searching: false,
             is_paused: self.is_paused,
         }
