@@ -25,7 +25,8 @@ RELEASED = Path(__file__).parents[2] / "tests/released"
 RELEASES = ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8"]
 PROGRAMS = [path for commit in RELEASES for path in sorted(RELEASED.glob(f"{commit}/python/*.py"))]
 PAGES = [path for path in PROGRAMS if "docs_" in path.name or "readme_" in path.name]
-LARGER = [path for path in PROGRAMS if path.stem in ("shared_list", "team_drop", "work_queue", "fleet", "dashboard")]
+APPLICATIONS = ("shared_list", "team_drop", "work_queue", "fleet", "dashboard", "file_transfer")
+LARGER = [path for path in PROGRAMS if path.stem in APPLICATIONS]
 
 
 def named(path: Path) -> str:
