@@ -3,6 +3,7 @@
 use std::{
     io::{BufRead, BufReader, Read, Write},
     net::UdpSocket,
+    path::Path,
     process::{Child, ChildStderr, ChildStdin, Command, Stdio},
     sync::mpsc::{Receiver, channel},
     time::{Duration, Instant},
@@ -216,7 +217,7 @@ fn testnet_command(arguments: &[&str], input: Stdio) -> (Child, Vec<String>, Buf
 }
 
 fn testnet_path() -> String {
-    env!("CARGO_BIN_EXE_demo").replace("/demo", "/dtt-testnet")
+    Path::new(env!("CARGO_BIN_EXE_demo")).with_file_name("dtt-testnet").to_str().unwrap().to_owned()
 }
 
 #[test]
