@@ -9,9 +9,15 @@
 suite() {
   suite_name=$1 suite_folder=$2 suite_figures=${3:-^$}
   suite_limit=${DTT_JOBS:-4} suite_count=0
+  suite_filter="" suite_matches=0
   rm -rf "$suite_folder/checks"
   mkdir -p "$suite_folder/checks"
   unset RUST_BACKTRACE RUST_LOG DTT_BOOTSTRAP
+}
+
+# wanted NAME: whether the name contains the text of `suite_filter`. A filter that matches no name fails the suite.
+wanted() {
+  [[ $1 == *"$suite_filter"* ]] && suite_matches=$((suite_matches + 1))
 }
 
 # check NAME COMMAND ...: runs a command as a test. Its output is shown if it fails.
@@ -61,6 +67,7 @@ tally() {
 # finish: waits for the jobs, prints the result and exits with it.
 finish() {
   wait
+  [ -z "$suite_filter" ] || check "the filter '$suite_filter' matches a test" [ "$suite_matches" != 0 ]
   local passed failed ignored word=ok
   passed=$(cat "$suite_folder"/checks/{tally,*[0-9]} 2>/dev/null | grep -c '^ok$')
   failed=$(cat "$suite_folder"/checks/{tally,*[0-9]} 2>/dev/null | grep -c '^FAILED$')
@@ -91,9 +98,10 @@ cached_build() {
   rm -rf "$folder" && mkdir -p "$folder" && "$builder" && echo "$folder $compiler $digest" >"$folder/inputs"
 }
 
-# node_modules FOLDER: installs the folder's locked npm packages, unless they are up to date.
+# node_modules FOLDER: installs the folder's locked npm packages, unless they are up to date. All are for development,
+# which NODE_ENV=production would leave out.
 node_modules() {
-  [ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ] || (cd "$1" && npm ci --prefer-offline --no-audit --no-fund)
+  [ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ] || (cd "$1" && npm ci --include=dev --prefer-offline --no-audit --no-fund)
 }
 
 # build_program COMPILER PROGRAM [OPTION ...] SOURCE -- LIBRARY ...: in two steps, since ccache caches no call that links.
@@ -130,6 +138,15 @@ python_environment() {
   [ "$(cat "$venv/wanted" 2>/dev/null)" != "$*" ] || return 0
   python3 -m venv --clear "$venv" && "$venv/bin/python" -m pip install --quiet --disable-pip-version-check "$@" &&
     echo "$*" >"$venv/wanted"
+}
+
+# The pinned linter of C and C++: the name of its program, and of Debian's package.
+# shellcheck disable=SC2034
+clang_tidy='clang-tidy-19'
+
+# copy_checkout FOLDER: what a clone of the work tree would have. The files keep their times, so cargo compiles nothing again.
+copy_checkout() {
+  mkdir -p "$1" && git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$1"
 }
 
 # The directories of tests/released, oldest first. Each has only the programs that no earlier one has.
