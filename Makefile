@@ -5,13 +5,16 @@
 CARGO ?= cargo
 export TOPIC SECRET
 BUILD = $(CARGO) build --locked
-PROGRAMS = --lib --bin demo --bin demo-peer --bin dtt-testnet
-BUILT = $(or $(CARGO_TARGET_DIR),target)
+PROGRAMS = --lib --bin demo --bin demo-member --bin demo-peer --bin dtt-testnet
+# The scripts look for the build here, so cargo must not follow a build.target-dir of the user's.
+export CARGO_TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
+BUILT = "$$CARGO_TARGET_DIR"
 BIN = $(BUILT)/debug
 # What libdtt is built with. Whoever installs it from source waits for it, so link-time optimization is left out: make install
 # PROFILE=release has it.
 PROFILE = release
-install: PROFILE = source
+install jar: PROFILE = source
+INSTALL = PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" tools/dist/install
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test install wheel doc
@@ -27,19 +30,20 @@ help:
 
 ##@ Start here
 
-demo: ## Four processes, in C, C++, Rust and Python, meet over an embedded DHT and exchange messages (no network needed)
+demo: ## Peers in C, C++, Rust and Python meet; a member is killed, and catches up; a wrong secret finds nobody (all on loopback)
 	@tools/need cargo cc
-	@echo "demo: building (the first time takes some minutes: iroh is large)"
+	@echo "demo: building (the first time, over 300 crates: 3 to 8 minutes on two cores)"
 	@$(BUILD) $(PROGRAMS)
 	@tools/demo $(BIN)
 
-test: ## The engine, a sample of the simulation, C, Python and the command; needs only Rust, a C compiler and Python
+test: ## The engine with its log, C, Python and the command; needs only Rust, a C compiler and Python
 	@tools/need cargo cc python3
 	@tools/test/run basic
 
-install: library ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
-	@PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" \
-		tools/dist/install $(BUILT)/$(PROFILE)
+install: ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
+	@$(INSTALL) --check
+	@$(MAKE) --no-print-directory library PROFILE=$(PROFILE)
+	@$(INSTALL) $(BUILT)/$(PROFILE)
 
 wheel: ## The Python package as a wheel: target/python/wheels (the first build takes some minutes)
 	@tools/need cargo cc python3
@@ -150,7 +154,7 @@ netlab: ## Real nodes in bad networks, each kind of fault once; SCENARIOS=all, o
 
 interop: ## Live swarms with distributed-topic-tracker in network namespaces (root)
 	@tools/need cargo cc ip
-	@$(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
+	@tools/test/filtered $(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
 
 hearing: ## Delivery outages under churn: real processes that start together and are killed; a table (15 min, as root 30)
 	@tools/need cargo cc
@@ -161,11 +165,11 @@ deadlines: ## The promised times of closing and of a relay's takeover, which the
 	@tools/need cargo cc c++ python3 pkg-config
 	@tools/lab/netlab-needs
 	@$(BUILD) $(PROGRAMS)
-	@DTT_DEADLINES=1 $(CARGO) test --locked --workspace --test integration -- --nocapture --test-threads 1 \
+	@DTT_DEADLINES=1 tools/test/filtered $(CARGO) test --locked --workspace --test integration -- --nocapture --test-threads 1 \
 		does_not_wait_for_it does_not_hold_up_a_close
 	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
 	@tools/tool install iroh-relay
-	@DTT_DEADLINES=1 PATH="$$(tools/tool path)$$PATH" $(CARGO) test --locked --workspace --test netlab -- --nocapture relay_takeover
+	@DTT_DEADLINES=1 PATH="$$(tools/tool path)$$PATH" tools/test/filtered $(CARGO) test --locked --workspace --test netlab -- --nocapture relay_takeover
 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz
@@ -173,11 +177,13 @@ fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each 
 
 MACHINE = delivery/replica
 
+# With a relative build folder, the planted bugs stay in the copy of the tree that cargo-mutants makes.
 mutants: ## Plants bugs in the replica, or in MACHINE=values/proto, and lists in target/mutants.out those that its tests miss; SHARD=0/4 runs every fourth
 	@tools/need cargo cc
+	@[ -d "dtt-core/src/$(MACHINE)" ] || { echo "MACHINE: dtt-core/src has no folder $(MACHINE)" >&2; exit 1; }
 	@tools/tool install cargo-mutants
 	@mkdir -p target
-	@CARGO_PROFILE_DEV_DEBUG=false PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
+	@CARGO_TARGET_DIR=target PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
 	  --file 'dtt-core/src/$(MACHINE)/**' --gitignore true --output target \
 	  --shuffle --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- $(subst /,::,$(MACHINE))
 
@@ -203,12 +209,12 @@ SHARED = $(if $(filter Darwin,$(shell uname -s)),dylib,so)
 library: ## libdtt as it is shipped, optimized and stripped: target/release/libdtt.so and libdtt.a
 	@tools/need cargo cc
 	@$(CARGO) rustc --profile $(PROFILE) --locked --package dtt-ffi --lib --crate-type cdylib,staticlib --features no-trace -- $(FOLD)
-	@tools/dist/strip "$(BUILT)/$(PROFILE)/libdtt.$(SHARED)"
+	@tools/dist/strip $(BUILT)/$(PROFILE)/libdtt.$(SHARED)
 
-jar: ## The Kotlin library with the optimized libdtt of this system inside, in Maven's local repository (Java 17, Maven)
+jar: ## The Kotlin library with this system's libdtt inside, in Maven's local repository: PROFILE=source (Java 17, Maven)
 	@tools/need cargo cc mvn java
-	@$(MAKE) --no-print-directory library
-	@tools/dist/kotlin-jar $(BUILT)/release -DskipTests
+	@$(MAKE) --no-print-directory library PROFILE=$(PROFILE)
+	@tools/dist/kotlin-jar $(BUILT)/$(PROFILE) -DskipTests
 
 web: ## The npm package for browsers, in target/web, and the relay and the Python package that its demo and tests run
 	@tools/need cargo cc python3
