@@ -1,4 +1,5 @@
-# `make demo` and `make test` as a newcomer runs them, and the short tier on each push. Nightly, also the long tier in parallel jobs.
+# `make demo` and `make test` as a newcomer runs them, and the short tier on each push. Nightly, also the long tier in parallel jobs,
+# and the advisories against the locked crates.
 # This workflow has never run: only actionlint has checked it.
 name: CI
 on:
@@ -11,8 +12,6 @@ permissions:
 concurrency:
   group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
-env:
-  CARGO_INCREMENTAL: "0"
 jobs:
   two-commands:
     strategy:
@@ -37,6 +36,19 @@ jobs:
     with:
       name: short
 
+  advisories:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        manifest: [Cargo.toml, bindings/web/Cargo.toml]
+    steps:
+      - uses: actions/checkout@v5
+      - run: tools/tool install cargo-deny
+      - run: PATH=$(tools/tool path)$PATH cargo deny --locked --manifest-path ${{ matrix.manifest }} check advisories
+
   long:
     if: github.event_name == 'schedule'
     strategy:
@@ -47,8 +59,9 @@ jobs:
           - { name: languages, suites: kotlin swift go node packages demo }
           - { name: browser, suites: browser }
           - { name: shipped, suites: shipped }
+          - { name: install, suites: install }
           # Whatever no other job names, so that a new suite cannot be forgotten.
-          - { name: rest, suites: long --except lint fuzz kotlin swift go node packages demo browser shipped }
+          - { name: rest, suites: long --except lint fuzz kotlin swift go node packages demo browser shipped install }
     uses: ./.github/workflows/suites.yml
     with:
       name: ${{ matrix.name }}

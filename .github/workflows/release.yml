@@ -10,6 +10,9 @@ on:
         required: true
 permissions:
   contents: read
+env:
+  # An older Rust cannot strip every library for macOS: see tools/dist/strip.
+  RUSTUP_TOOLCHAIN: "1.98.0"
 jobs:
   system:
     strategy:
@@ -28,10 +31,11 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - if: contains(matrix.target, 'windows')
         run: sudo apt-get update && sudo apt-get install -y gcc-mingw-w64-x86-64-posix g++-mingw-w64-x86-64-posix llvm
       - run: tools/dist/system ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: part-${{ matrix.target }}
           path: target/dist/packages/
@@ -42,6 +46,7 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - uses: gradle/actions/setup-gradle@v4
         with:
           gradle-version: "9.3.1"
@@ -55,7 +60,7 @@ jobs:
           api-level: 26
           arch: x86_64
           script: gradle --project-dir examples/android assembleRelease connectedCheck
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: part-android
           path: |
@@ -68,6 +73,7 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - run: brew install xcodegen
       - run: tools/dist/xcframework
       - name: Test the model and build the app, with each form of the XCFramework
@@ -84,7 +90,7 @@ jobs:
           done
       - run: ditto -c -k --keepParent target/xcframework/static/CDtt.xcframework CDtt.xcframework.zip
       - run: ditto -c -k --keepParent target/xcframework/dynamic/CDtt.xcframework CDtt-dynamic.xcframework.zip
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: part-apple
           path: CDtt*.xcframework.zip
@@ -96,11 +102,12 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
       - uses: actions/setup-go@v6
         with:
           go-version-file: go/go.mod
           cache: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           pattern: part-*
           merge-multiple: true
@@ -117,7 +124,7 @@ jobs:
           ADDRESS: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ inputs.tag }}
       - run: tools/dist/common
       - run: make dist-check
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: release
           path: target/dist/packages/

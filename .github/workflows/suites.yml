@@ -31,7 +31,6 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           echo "CARGO_TARGET_DIR=$GITHUB_WORKSPACE/target" >>"$GITHUB_ENV"
           apt-get update -q
-          rustup component add clippy rustfmt
       # Debian's Go and Node.js are too old.
       - uses: actions/setup-go@v6
         with:
@@ -41,7 +40,7 @@ jobs:
         with:
           node-version: 20
           package-manager-cache: false
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/dtt/tools
           key: tools-${{ inputs.name }}-${{ hashFiles('tools/tool', 'Cargo.lock') }}
@@ -55,12 +54,12 @@ jobs:
             ~/.m2/repository
       - run: .ci/run ${{ inputs.suites }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: logs-${{ inputs.name }}
           path: target/test
       - if: inputs.name == 'shipped'
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: dtt
           if-no-files-found: error

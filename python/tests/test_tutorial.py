@@ -103,7 +103,7 @@ def test_the_tutorial(testnet: dtt.Testnet, tmp_path: Path) -> None:
 
 
 def test_the_first_commands_of_the_readme(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    ticket, first, second = (line for line in shell_blocks("README.md")[0] if "dtt " in line)
+    ticket, first, second = (line for line in shell_blocks("README.md")[1] if "dtt " in line)
     with contextlib.ExitStack() as stack:
         terminals = Terminals(testnet, tmp_path, stack)
         terminals.run("here", ticket)

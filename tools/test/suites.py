@@ -31,10 +31,20 @@ ROOM = {WAITS: 3, COMPUTES: 2, ALONE: 1}
 FOLDERS = [needs.parents[1].name for needs in sorted(ROOT.glob("*/tools/needs"))]
 LANGUAGES = ["kotlin", "swift", *FOLDERS]
 
+#: The modules of the engine's integration tests that `make test` leaves to the short tier.
+SLOW_MODULES = ["gossip", "losses", "survive"]
+#: The same for its unit tests: those that take about a second of processor time or more.
+SLOW_UNIT_TESTS = (ROOT / "tools/test/slow-unit-tests.txt").read_text().split()
+
 # The beginnings of the suites' names. Every suite is in exactly one tier.
-BASIC = ["engine", "simulation/sample", "conformance/c", "python/basic"]
+BASIC = [
+    *(f"engine/{part}" for part in ("unit", "integration", "generated", "layers", "tables")),
+    *("conformance/c", "python/basic"),
+]
 SHORT_TIER = [
     *BASIC,
+    "engine",
+    *(f"engine/slow/{module}" for module in SLOW_MODULES),
     *(
         "simulation/service",
         "simulation/seeds",
@@ -45,31 +55,32 @@ SHORT_TIER = [
     ),
     *("python/environment", "python/tests", "python/alone", "conformance/cpp"),
     *(f"{language}/short" for language in LANGUAGES),
-    *("released/programs", "released/last", "lint/short", "browser/lint", "platforms"),
+    *("released/programs", "released/last", "lint/short", "browser/lint", "platforms", "scripts"),
 ]
 LONG_TIER = [
     *("simulation/fresh", "simulation/swarms", "network", "fuzz"),
     *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c"),
     *(f"{language}/long" for language in LANGUAGES),
     *("released/earlier", "lint/long", "browser/build", "browser/tests", "shipped", "packages", "demo"),
+    "install",
 ]
 GROUPS = {"basic": BASIC, "short": SHORT_TIER, "long": LONG_TIER, "all": SHORT_TIER + LONG_TIER}
 
 
 class Scope(enum.Enum):
-    """The arguments of each `cargo build`. Because of lab/features, no build compiles a crate of another one again."""
+    """The arguments of `cargo build`. Because of lab/features, no build compiles a crate of another one again."""
 
-    # Cargo applies --tests to every package of a command, so the engine's tests need a command of their own.
+    # The suite of the engine's unit tests builds them itself.
     BASIC = (
-        "-p dtt-core --features simulation --lib --tests --bin dtt-testnet",
-        "-p dtt-core -p dtt-ffi -p dtt-python -p dtt-lab-delivery --lib --test seeds",
+        "-p dtt-core -p dtt-ffi -p dtt-python -p dtt-examples --lib --test integration --test generated --test layers"
     )
     SHORT = (
         "-p dtt-core -p dtt-embed -p dtt-ffi -p dtt-python -p dtt-node -p dtt-lab-delivery -p dtt-examples -p dtt-released"
-        " --lib --tests --bin dtt-testnet --bin demo --bin demo-peer --bin dtt-released",
+        " --lib --tests --bin dtt-testnet --bin demo --bin demo-member --bin demo-peer --bin dtt-released"
     )
     ALL = (
-        "--workspace --lib --tests --bin dtt-testnet --bin demo --bin demo-peer --bin dtt-conformance --bin dtt-released",
+        "--workspace --lib --tests"
+        " --bin dtt-testnet --bin demo --bin demo-member --bin demo-peer --bin dtt-conformance --bin dtt-released"
     )
 
 
@@ -87,8 +98,10 @@ class Suite:
     probe: Callable[[], str | None] = lambda: None
     #: Whether the output says in cargo's format how many tests it had. Otherwise the command is one test.
     counted: bool = True
-    #: The least number of tests. Otherwise a filter that matches no test would pass.
+    #: The least number of tests.
     least: int = 0
+    #: Follows the name while the suite runs for long.
+    remark: str = ""
     folder: Path = ROOT
     #: The result of `probe`.
     lacks: str | None = None
@@ -111,7 +124,8 @@ class Program:
     folder: Path
 
     def suite(self, name: str, *arguments: str, threads: int = 8, **options: Any) -> Suite:
-        return Suite(name, [self.path, "--test-threads", str(threads), *arguments], folder=self.folder, **options)
+        command = [str(ROOT / "tools/test/filtered"), self.path, "--", "--test-threads", str(threads), *arguments]
+        return Suite(name, command, folder=self.folder, **options)
 
     def tests(self) -> list[str]:
         listed = subprocess.check_output([self.path, "--list", "--format", "terse"], cwd=self.folder, text=True)
@@ -135,19 +149,19 @@ def smallest_build(words: list[str]) -> Scope:
 
 def build(scope: Scope) -> dict[str, Program]:
     """Builds the libraries, programs and tests. Returns the test programs by PACKAGE_FOLDER/TARGET."""
+    command = [CARGO, "build", "--locked", "--message-format=json-render-diagnostics", *scope.value.split()]
+    built = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
+    if built.returncode != 0:
+        print("the build failed\n0 passed, 1 failed, 0 skipped")
+        sys.exit(1)
+
     programs = {}
-    for arguments in scope.value:
-        command = [CARGO, "build", "--locked", "--message-format=json-render-diagnostics", *arguments.split()]
-        built = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
-        if built.returncode != 0:
-            print("the build failed\n0 passed, 1 failed, 0 skipped")
-            sys.exit(1)
-        for message in map(json.loads, built.stdout.splitlines()):
-            if message["reason"] == "compiler-artifact" and message["profile"]["test"] and message["executable"]:
-                folder = Path(message["manifest_path"]).resolve().parent
-                target = message["target"]
-                name = target["name"] if target["kind"][0] in ("test", "bin") else "unit"
-                programs[f"{folder.relative_to(ROOT).as_posix()}/{name}"] = Program(message["executable"], folder)
+    for message in map(json.loads, built.stdout.splitlines()):
+        if message["reason"] == "compiler-artifact" and message["profile"]["test"] and message["executable"]:
+            folder = Path(message["manifest_path"]).resolve().parent
+            target = message["target"]
+            name = target["name"] if target["kind"][0] in ("test", "bin") else "unit"
+            programs[f"{folder.relative_to(ROOT).as_posix()}/{name}"] = Program(message["executable"], folder)
     return dict(sorted(programs.items()))
 
 
@@ -190,6 +204,11 @@ def lacks_browsers() -> str | None:
     return complaint("bindings/web/tools/needs", *programs) or missing("iroh-relay")
 
 
+def lacks_linters() -> str | None:
+    # rustup provides the programs' names even without the components.
+    return missing("c++") or complaint(CARGO, "clippy", "--version") or complaint(CARGO, "fmt", "--version")
+
+
 def lacks_history() -> str | None:
     return complaint("git", "cat-file", "-e", "a237211^{commit}") and "it needs: git fetch --unshallow"
 
@@ -207,10 +226,27 @@ def step(name: str, command: str, *paths: Path, **options: Any) -> Suite:
     return Suite(name, [*command.split(), *map(str, paths)], counted=False, **options)
 
 
+def unit_tests(program: Program | None) -> list[Suite]:
+    """The engine's. Compiling them leaves a core idle, so `make test` does that beside its other suites."""
+    quick = ["--exact", *(word for test in SLOW_UNIT_TESTS for word in ("--skip", test))]
+    if program is None:
+        cargo = [CARGO, "test", "--locked", "-p", "dtt-core", "--features", "simulation", "--lib"]
+        command = [*cargo, "--", "--test-threads", "8", *quick]
+        return [Suite("engine/unit", command, least=1, remark=" (compiles first, for 1 to 3 minutes)")]
+
+    return [
+        program.suite("engine/slow/unit", "--exact", *SLOW_UNIT_TESTS, weight=0.5),
+        program.suite("engine/unit", *quick, weight=0.5, least=1),
+    ]
+
+
 def rust(programs: dict[str, Program]) -> list[Suite]:
     """Every test program is in a suite, also one that is not named here."""
     suites = []
     for key, program in programs.items():
+        if key == "dtt-core/unit":
+            continue
+
         package, _, target = key.rpartition("/")
         simulation = partial(program.suite, threads=CORES, lane=COMPUTES)
         if key in ("dtt-core/integration", "dtt-core/isolated"):
@@ -219,17 +255,12 @@ def rust(programs: dict[str, Program]) -> list[Suite]:
             for test in program.tests():
                 groups.setdefault(test if target == "isolated" else test.partition("::")[0], []).append(test)
             for group, tests in groups.items():
-                suites.append(
-                    program.suite(f"engine/{target}/{group}", "--exact", *tests, weight=0.5, least=len(tests))
-                )
+                name = f"engine/slow/{group}" if group in SLOW_MODULES else f"engine/{target}/{group}"
+                suites.append(program.suite(name, "--exact", *tests, weight=0.5, least=len(tests)))
         elif package == "dtt-core":
             suites.append(program.suite(f"engine/{target}", weight=0.5, least=1))
         elif key == "lab/delivery/seeds":
-            tests = program.tests()
-            sample = tests[::4]
-            others = [test for test in tests if test not in sample]
-            for name, some in (("simulation/sample", sample), ("simulation/seeds", others)):
-                suites.append(simulation(name, "--exact", *some, least=max(len(some), 1), probe=lacks_linux))
+            suites.append(simulation("simulation/seeds", least=1, probe=lacks_linux))
         elif key == "lab/delivery/dtt-lab-delivery":
             suites.append(simulation("simulation/checker"))
         elif package == "lab/delivery":
@@ -290,8 +321,8 @@ def languages() -> list[Suite]:
         step("conformance/rust", "tests/conformance/run.py", BUILT / "dtt-conformance", weight=0.5),
         script("packages", "tools/test/packages", needs=programs, tools="bsdtar pkg-config"),
         script("platforms", "tools/test/platforms", weight=0.5),
-        step("demo/first", "tools/demo", BUILT, weight=0.5, tools="g++"),
-        Suite("demo/all", ["tools/demo", str(BUILT), "all"], needs=("demo/first", *programs), counted=False),
+        script("scripts", "tools/test/scripts", weight=0.5, tools="node", probe=lambda: missing("npm") or lacks_history()),
+        Suite("demo/all", ["tools/demo", str(BUILT), "all"], needs=programs, tools="g++", counted=False),
         python("python/alone", "tools/test/python alone", lane=ALONE),
         c("shipped/libdtt", "tools/test/c release", needs=("shipped/build-libdtt",)),
         script("shipped/wheel", "tools/test/python wheel", needs=("shipped/build-wheel",)),
@@ -302,22 +333,27 @@ def other_builds() -> list[Suite]:
     """What compiles the engine once more: for linters, for browsers, optimized, and as it was released."""
     builds = partial(step, lane=COMPUTES)
     swarm = partial(step, weight=0.5, probe=lacks_history)
-    lint = partial(script, lane=COMPUTES, probe=partial(missing, "cargo-clippy", "rustfmt", "c++"))
+    lint = partial(script, lane=COMPUTES, probe=lacks_linters)
     checkers = "cargo-deny cargo-semver-checks cbindgen doxygen node uniffi-bindgen windows"
     browsers = "caddy chromium firefox-esr iroh-relay nginx openssl wasm"
     browser_tests = "bindings/web/tools/with-services bindings/web/tools/test"
     return [
         builds("released/last/build", "tools/test/released-python last", probe=lacks_history),
         swarm("released/last/swarm", "tools/test/mixed last", needs=("released/last/build",)),
-        lint("lint/short", "tools/test/lint short", tools="g++ shellcheck"),
+        lint("lint/short", "tools/test/lint short", tools="clang-tidy clippy g++ shellcheck"),
         # It replaces the packages that the other swarm runs.
         builds(
             "released/earlier/build", "tools/test/released-python", needs=("released/last/swarm",), probe=lacks_history
         ),
         swarm("released/earlier/swarm", "tools/test/mixed earlier", needs=("released/earlier/build",)),
         step("browser/lint", "bindings/web/tools/lint", weight=0.5, tools="node", probe=partial(missing, "npm")),
-        builds(
-            "browser/build", "bindings/web/tools/build", needs=("browser/lint",), tools=browsers, probe=lacks_browsers
+        script(
+            "browser/build",
+            "tools/test/install-table browser",
+            lane=COMPUTES,
+            needs=("browser/lint",),
+            tools=browsers,
+            probe=lacks_browsers,
         ),
         script("browser/tests", browser_tests, needs=("browser/build",), probe=lacks_browsers),
         builds("shipped/build-libdtt", "make --no-print-directory library"),
@@ -336,11 +372,31 @@ def other_builds() -> list[Suite]:
     ]
 
 
+def install_table() -> list[Suite]:
+    """The README's table. The suite browser/build runs the row for browsers."""
+
+    def rows(name: str, languages: str, **options: Any) -> Suite:
+        return script(f"install/{name}", f"tools/test/install-table {languages}", lane=COMPUTES, **options)
+
+    def lacks_tools() -> str | None:
+        return missing("javac", "mvn", "npm") or complaint("go/tools/needs") or complaint("tools/swift/needs")
+
+    # These share one build of the profile `source`. Swift's own suite sets up its compiler.
+    after = ("install/python", "swift/short")
+    return [
+        rows("python", "python"),
+        rows("others", "c go swift java node", needs=after, tools="go javac mvn node pkg-config", probe=lacks_tools),
+        rows("rust", "rust", needs=("rust/unlocked",)),
+    ]
+
+
 def plan(scope: Scope, programs: dict[str, Program]) -> list[Suite]:
     suites = [
         *(network_lab(programs["lab/net/netlab"]) if scope is Scope.ALL else []),
         *other_builds(),
+        *install_table(),
         *languages(),
+        *unit_tests(programs.get("dtt-core/unit")),
         script("python/basic", "tools/test/python basic"),
         step("conformance/c", "tools/test/c-conformance", weight=0.5),
         # Go's files need gofmt, so Go's suite compares them.
