@@ -321,7 +321,9 @@ def languages() -> list[Suite]:
         step("conformance/rust", "tests/conformance/run.py", BUILT / "dtt-conformance", weight=0.5),
         script("packages", "tools/test/packages", needs=programs, tools="bsdtar pkg-config"),
         script("platforms", "tools/test/platforms", weight=0.5),
-        script("scripts", "tools/test/scripts", weight=0.5, tools="node", probe=lambda: missing("npm") or lacks_history()),
+        script(
+            "scripts", "tools/test/scripts", weight=0.5, tools="node", probe=lambda: missing("npm") or lacks_history()
+        ),
         Suite("demo/all", ["tools/demo", str(BUILT), "all"], needs=programs, tools="g++", counted=False),
         python("python/alone", "tools/test/python alone", lane=ALONE),
         c("shipped/libdtt", "tools/test/c release", needs=("shipped/build-libdtt",)),
