@@ -1,4 +1,4 @@
-"""``dtt keep``."""
+"""``dtt keep``, and the keeper that ``dtt mqtt`` runs too."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import dataclasses
 import time
+from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -13,6 +14,7 @@ import dtt
 from dtt import blocking
 from dtt.cli import REFUSED, Failed, _files, _health, _ids, _limits, _options, _session
 from dtt.cli._control.record import Subject
+from dtt.cli._control.server import Holder
 from dtt.cli._health import Served
 from dtt.cli._peek import printable
 from dtt.cli._tickets import Content, TicketFiles
@@ -29,8 +31,30 @@ RETRY_INTERVAL = 30
 
 def run(options: argparse.Namespace) -> int:
     """Stays in some topics and stores their messages, until a signal comes or all topics have removed this key."""
-    files, folder = TicketFiles(options.tickets), Path(options.dir)
+    files = TicketFiles(options.tickets)
     admins = {_ids.named("--admin", admin) for admin in options.admin}
+    with running(options, admins) as keeper, contextlib.ExitStack() as stack:
+        url = None
+        if options.http is not None:
+            from dtt.cli import _metrics
+
+            url = stack.enter_context(_metrics.serving(options.http, keeper.node, lambda: keeper.holder.topics))
+        keeper.start(files.read(), files.is_named)
+        count = len(keeper.topics())
+        _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {keeper.node.id}")
+        if url is not None:
+            _options.tell(f"serving /healthz and /metrics at {url}")
+        _options.tell(f"the limits of each topic are {' and '.join(_limits.settings(keeper.node.config))}")
+        while keeper.report():
+            time.sleep(POLL_INTERVAL)
+            keeper.update(files.read())
+        raise Failed(REFUSED, "no topic admits this keeper anymore")
+
+
+@contextlib.contextmanager
+def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[Keeper, None, None]:
+    """A keeper in the folder of ``--dir``, in no topic yet. A signal unwinds the block."""
+    folder = Path(options.dir)
     _session.exit_on_signals(is_service=True)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     (folder / "invitations").mkdir(mode=0o700, exist_ok=True)
@@ -46,25 +70,7 @@ def run(options: argparse.Namespace) -> int:
         stack.enter_context(holder.serving())
         # `dtt status --dir` looks here, also if `log.path` is elsewhere.
         holder.claim(Subject.of_log(folder / LOG))
-        url = None
-        if options.http is not None:
-            from dtt.cli import _metrics
-
-            url = stack.enter_context(_metrics.serving(options.http, node, lambda: holder.topics))
-        keeper = _Keeper(node, folder, options, admins)
-        keeper.start(files)
-        _limits.save(folder, config)
-        holder.offer(node, keeper.served())
-        count = len(keeper.topics())
-        _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {node.id}")
-        if url is not None:
-            _options.tell(f"serving /healthz and /metrics at {url}")
-        _options.tell(f"the limits of each topic are {' and '.join(_limits.settings(config))}")
-        while keeper.report():
-            time.sleep(POLL_INTERVAL)
-            keeper.update(files.read())
-            holder.offer(node, keeper.served())
-        raise Failed(REFUSED, "no topic admits this keeper anymore")
+        yield Keeper(node, holder, options, admins)
 
 
 @dataclass
@@ -84,24 +90,31 @@ class _Entry:
     invitation_error: str | None = None
 
 
-class _Keeper:
-    def __init__(self, node: blocking.Node, folder: Path, options: argparse.Namespace, admins: set[dtt.NodeId]) -> None:
-        self._node, self._options, self._admins = node, options, admins
-        self._invitations = folder / "invitations"
-        self._log = node.config.topics.log.path or folder / LOG
+class Keeper:
+    def __init__(
+        self, node: blocking.Node, holder: Holder, options: argparse.Namespace, admins: set[dtt.NodeId]
+    ) -> None:
+        self.node = node
+        self.holder = holder
+        self.folder = Path(options.dir)
+        #: Trouble of the command that runs this keeper. It is reported with that of the topics.
+        self.problem: str | None = None
+        self._options = options
+        self._admins = admins
+        self._invitations = self.folder / "invitations"
+        self._log = node.config.topics.log.path or self.folder / LOG
         self._entries: dict[str, _Entry] = {}
         self._statuses: dict[dtt.TopicId, str] = {}
 
-    def start(self, tickets: TicketFiles) -> None:
+    def start(self, files: Mapping[str, Content], is_named: Callable[[str], bool]) -> None:
         """Joins the first topics. What would only be trouble later is an error now, unless it concerns a file in a folder
         and leaves another topic to keep."""
-        files = tickets.read()
         owners = [content.owner for content in files.values() if isinstance(content, dtt.Ticket)]
-        if self._admins and self._node.id not in owners:
-            raise dtt.InvalidArgumentError(f"--admin: this keeper, {self._node.id}, owns none of the topics")
-        self.update(files)
+        if self._admins and self.node.id not in owners:
+            raise dtt.InvalidArgumentError(f"--admin: this keeper, {self.node.id}, owns none of the topics")
+        self._follow(files)
         for name, entry in self._entries.items():
-            if self.topics() and not tickets.is_named(name):
+            if self.topics() and not is_named(name):
                 continue
             # One topic that has removed this key must not keep the others from being stored.
             if entry.join_error is not None and not isinstance(entry.join_error, dtt.RefusedError):
@@ -109,7 +122,15 @@ class _Keeper:
             if entry.invitation_error is not None:
                 raise OSError(entry.invitation_error)
 
-    def update(self, files: dict[str, Content]) -> None:
+        _limits.save(self.folder, self.node.config)
+        self.holder.offer(self.node, self.served())
+
+    def update(self, files: Mapping[str, Content]) -> None:
+        """Follows the ticket files, and renews what ``dtt status`` shows."""
+        self._follow(files)
+        self.holder.offer(self.node, self.served())
+
+    def _follow(self, files: Mapping[str, Content]) -> None:
         """Joins the topics of new tickets, and leaves those that no file names anymore."""
         before = self.topics()
         for name in self._entries.keys() - files.keys():
@@ -141,7 +162,7 @@ class _Keeper:
         """Tells the operator and the members of new trouble. Returns False if every topic has refused this key."""
         refusals: list[bool] = []
         for name, entry in self._entries.items():
-            trouble = _health.check(self._served(name, entry), self._node).trouble
+            trouble = _health.check(self._served(name, entry), self.node).trouble
             if entry.ticket is not None:
                 refusals.append(_health.REMOVED in trouble or isinstance(entry.join_error, dtt.RefusedError))
             if entry.topic is not None:
@@ -155,8 +176,8 @@ class _Keeper:
         return not (refusals and all(refusals))
 
     def _served(self, name: str, entry: _Entry) -> Served:
-        problem = entry.file_error or entry.join_error or entry.invitation_error
-        if problem is None and self._node.config.topics.delivery.publish_only:
+        problem = entry.file_error or entry.join_error or self.problem or entry.invitation_error
+        if problem is None and self.node.config.topics.delivery.publish_only:
             problem = _health.STORES_NOTHING
         failure = None
         if entry.ticket is not None and entry.join_error is not None:
@@ -169,8 +190,8 @@ class _Keeper:
         entry.topic = entry.join_error = entry.invitation = None
         try:
             nick, shared = self._options.nick, _options.access_dir(self._options, ticket)
-            entry.topic = topic = _session.join(self._node, ticket, None, nick=nick, log=self._log, access_dir=shared)
-            if self._admins and ticket.owner == self._node.id and not topic._native.lacks_access_list():
+            entry.topic = topic = _session.join(self.node, ticket, None, nick=nick, log=self._log, access_dir=shared)
+            if self._admins and ticket.owner == self.node.id and not topic._native.lacks_access_list():
                 # A restart with the same command line must not fail over an admin that was removed since.
                 topic.grant(self._admins - topic.access().removed, "admin")
         except (dtt.DttError, OSError) as error:
