@@ -93,6 +93,12 @@ def shell(request: pytest.FixtureRequest, testnet: dtt.Testnet, tmp_path: Path) 
     assert made.through_holders > 0 or not made.uses_holders, "no command has had a holder"
 
 
+@pytest.fixture
+def sites(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Any]:
+    with importlib.import_module("mqtt_sites").Sites(testnet, tmp_path) as made:
+        yield made
+
+
 @contextlib.asynccontextmanager
 async def pair(
     testnet: dtt.Testnet, name: str, config: dtt.TopicConfig | None = None

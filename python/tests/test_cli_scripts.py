@@ -454,7 +454,9 @@ def test_an_option_file_is_not_misread_in_silence(
 
 def test_the_manual_has_every_option_and_its_command_lines_parse(capsys: pytest.CaptureFixture[str]) -> None:
     manual = MANUAL.read_text()
-    commands = "chat,pub,sub,members,request,reply,keep,status,log export,log check,log backup,ticket,id,peek,testnet"
+    commands = (
+        "chat,pub,sub,members,request,reply,keep,mqtt,status,log export,log check,log backup,ticket,id,peek,testnet"
+    )
     for (
         command
     ) in f"{commands},set,get,delete,create,invite,accept,cancel,grant,remove,collect,leave,list,gateway".split(","):

@@ -66,6 +66,7 @@ nav:
       - docs/guides/recipes.md
       - docs/guides/operating.md
       - docs/guides/fleets.md
+      - docs/guides/mqtt.md
       - docs/guides/logs.md
       - docs/guides/secrets.md
       - docs/guides/offline.md
@@ -90,6 +91,7 @@ nav:
       - docs/reference/values.md
       - docs/reference/access.md
       - docs/reference/files.md
+      - docs/reference/mqtt.md
       - docs/reference/wire-v1.md
       - docs/reference/old-formats.md
   - Internals:

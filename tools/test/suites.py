@@ -53,12 +53,12 @@ SHORT_TIER = [
         "rust/dtt-ffi",
         "rust/examples",
     ),
-    *("python/environment", "python/tests", "python/alone", "conformance/cpp"),
+    *("python/environment", "python/tests", "python/alone", "mqtt/short", "conformance/cpp"),
     *(f"{language}/short" for language in LANGUAGES),
     *("released/programs", "released/last", "lint/short", "browser/lint", "platforms", "scripts"),
 ]
 LONG_TIER = [
-    *("simulation/fresh", "simulation/swarms", "network", "fuzz"),
+    *("simulation/fresh", "simulation/swarms", "network", "mqtt/long", "fuzz"),
     *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c"),
     *(f"{language}/long" for language in LANGUAGES),
     *("released/earlier", "lint/long", "browser/build", "browser/tests", "shipped", "packages", "demo"),
@@ -195,6 +195,14 @@ def lacks_libtorrent() -> str | None:
     return lacks_namespaces()
 
 
+def lacks_mosquitto() -> str | None:
+    return missing("mosquitto", "mosquitto_passwd", "mosquitto_pub", "openssl")
+
+
+def lacks_mqtt_lab() -> str | None:
+    return lacks_mosquitto() or missing("nft") or lacks_namespaces()
+
+
 def lacks_lab() -> str | None:
     return complaint("tools/lab/netlab-needs") or missing("iroh-relay")
 
@@ -303,6 +311,8 @@ def languages() -> list[Suite]:
     suites = [
         step("python/environment", "tools/test/python-site", weight=0.5),
         python("python/tests", "tools/test/python rest"),
+        python("mqtt/short", "tools/test/python mqtt", tools="mosquitto openssl", probe=lacks_mosquitto),
+        python("mqtt/long", "tools/test/python mqtt_long", tools="ip mosquitto nft openssl", probe=lacks_mqtt_lab),
         *in_tiers("kotlin", "tools/test/kotlin", tools="javac mvn unzip", probe=partial(missing, "mvn", "javac")),
         # Its last step lets both languages meet.
         *in_tiers(

@@ -11,9 +11,23 @@ from dtt.cli import _help, _options
 
 
 def add_commands(commands: Any) -> None:
-    """Adds pub, sub, those of values, members, request, reply, keep, status, those of managed topics, gateway, log and
-    doctor."""
-    for add in (_pub, _sub, _values, _members, _request, _reply, _keep, _status, _access, _gateway, _log, _doctor):
+    """Adds pub, sub, those of values, members, request, reply, keep, mqtt, status, those of managed topics, gateway, log
+    and doctor."""
+    for add in (
+        _pub,
+        _sub,
+        _values,
+        _members,
+        _request,
+        _reply,
+        _keep,
+        _mqtt,
+        _status,
+        _access,
+        _gateway,
+        _log,
+        _doctor,
+    ):
         add(commands)
 
 
@@ -170,6 +184,22 @@ and its stdout is the answer. A nonzero exit code refuses the request."""
     parser.set_defaults(program=[], hint="; the command comes after --, and a name with spaces needs quotes")
 
 
+def _add_keeper(parser: argparse.ArgumentParser, nick: str) -> None:
+    parser.add_argument(
+        "--dir",
+        metavar="FOLDER",
+        type=_options.file,
+        required=True,
+        help="where the log, the key and the invitations are kept",
+    )
+    parser.add_argument(
+        "--port", metavar="PORT", type=_options.whole_number(1, 65535), help="the UDP port (default: any that is free)"
+    )
+    parser.add_argument("--nick", default=nick, help=f"the display name (default: {nick})")
+    _options.add_network(parser, relay=True)
+    _options.add_key(parser)
+
+
 def _keep(commands: Any) -> None:
     description = """\
 Run a keeper until Ctrl-C or SIGTERM: store the messages of some topics, and serve them to members that were offline. Ticket
@@ -181,19 +211,7 @@ FOLDER/invitations gets each ticket with the keeper's addresses, with which memb
     parser.add_argument(
         "tickets", metavar="TICKETS", nargs="+", type=_options.file, help="a file with a ticket, or a folder of them"
     )
-    parser.add_argument(
-        "--dir",
-        metavar="FOLDER",
-        type=_options.file,
-        required=True,
-        help="where the log, the key and the invitations are kept",
-    )
-    parser.add_argument(
-        "--port", metavar="PORT", type=_options.whole_number(1, 65535), help="the UDP port (default: any that is free)"
-    )
-    parser.add_argument("--nick", default="keeper", help="the display name (default: keeper)")
-    _options.add_network(parser, relay=True)
-    _options.add_key(parser)
+    _add_keeper(parser, "keeper")
     parser.add_argument(
         "--admin",
         metavar="ID",
@@ -210,13 +228,51 @@ FOLDER/invitations gets each ticket with the keeper's addresses, with which memb
     parser.set_defaults(run=_runs("keep"))
 
 
+def _mqtt(commands: Any) -> None:
+    description = """\
+Bridge this site's MQTT 5 broker to those of other sites, until Ctrl-C or SIGTERM (experimental). Each site runs one bridge with
+the same ticket. At least one filter is needed, and each kind may be repeated. The exit code is 4 if the broker or the topic
+refuses the bridge."""
+    example = 'dtt mqtt --ticket-file ticket --dir bridge --broker mqtt://localhost --both "#"'
+    parser = _options.command(commands, "mqtt", description, example)
+    _options.section(parser, "topic").add_argument(
+        "--ticket-file", metavar="FILE", type=_options.file, required=True, help="the ticket that the sites share"
+    )
+    parser.add_argument("--broker", metavar="URL", required=True, help="mqtt://HOST[:PORT], or mqtts:// for TLS")
+
+    directions = {
+        "--out": "MQTT topics to send to the other sites",
+        "--in": "MQTT topics to take from the other sites",
+        "--both": "the same as --out and --in together",
+    }
+    for flag, help in directions.items():
+        parser.add_argument(flag, metavar="FILTER", action="append", default=[], help=help)
+
+    parser.add_argument("--username", metavar="NAME", help="the bridge's user at the broker")
+    _options.add_password(parser)
+    parser.add_argument(
+        "--ca-file",
+        metavar="FILE",
+        type=_options.file,
+        help="certificates to trust for mqtts:// (default: the system's)",
+    )
+    parser.add_argument(
+        "--max-age",
+        metavar="SECONDS",
+        type=_options.expiry,
+        help="drop arriving messages that are older, unless they are retained (default: no limit)",
+    )
+    _add_keeper(parser, "mqtt")
+    parser.set_defaults(run=_runs("mqtt.command"), hint="; each filter needs its own --in, --out or --both")
+
+
 def _status(commands: Any) -> None:
     description = """\
-Check the health of a running keep, sub, reply or chat. The exit code is 0 if it is healthy, 7 if it has a problem, and 3 if it
-is not running."""
+Check the health of a running keep, mqtt, sub, reply or chat. The exit code is 0 if it is healthy, 7 if it has a problem, and 3
+if it is not running."""
     parser = _options.command(commands, "status", description, "dtt status --dir keeper")
     holder = parser.add_mutually_exclusive_group(required=True)
-    holder.add_argument("--dir", metavar="FOLDER", type=_options.file, help="the folder of a keeper")
+    holder.add_argument("--dir", metavar="FOLDER", type=_options.file, help="the folder of a keeper or a bridge")
     holder.add_argument("--log", metavar="FILE", type=_options.file, help="the log of a running command")
     holder.add_argument("--key-file", metavar="FILE", type=_options.file, help="the key of a running command")
     parser.add_argument("--json", action="store_true", help="print JSON")

@@ -43,6 +43,7 @@ GROUPS = {
     },
     "services": {
         "keep": "store messages for members that are offline",
+        "mqtt": "join the MQTT brokers of several sites",
         "gateway": "serve the DHT to web pages",
         "testnet": "run a local DHT for tests",
     },

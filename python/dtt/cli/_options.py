@@ -28,8 +28,12 @@ EXTRA = "the package with the extra [cli], or rich and prompt_toolkit,"
 #: A chat begins with this many earlier messages, unless --history or $DTT_CONFIG says otherwise.
 HISTORY = 20
 
+#: A bridge's default of ``delivery.gap_wait``, in seconds. A message that comes later is out of order, and a link that
+#: has just returned can stall for half a minute.
+BRIDGE_GAP_WAIT = 120
+
 #: The commands that read or store messages. Any other one must confirm none: a publisher would take them for delivered.
-READERS = ("chat", "sub", "keep")
+READERS = ("chat", "sub", "keep", "mqtt")
 
 #: The bytes of a node's secret key.
 KEY_BYTES = 32
@@ -290,7 +294,7 @@ def wait(text: str, least: int = 0) -> float:
 
 
 def expiry(text: str) -> float:
-    """The lifetime of an invitation."""
+    """The lifetime of an invitation or a message."""
     return wait(text, least=1)
 
 
@@ -366,6 +370,10 @@ def _add_file(parser: Any, what: str, text: str) -> None:
 
 def add_secret(parser: argparse.ArgumentParser) -> None:
     _add_file(parser, "secret", "the topic's secret")
+
+
+def add_password(parser: argparse.ArgumentParser) -> None:
+    _add_file(parser, "password", "the password of --username")
 
 
 def add_key(parser: argparse.ArgumentParser, required: bool = False) -> None:
@@ -499,6 +507,8 @@ def node(options: argparse.Namespace, state_dir: Path | None = None, topic: obje
     """The options of a command's node. Without a ``state_dir`` it takes a free one of this user."""
     is_chat = options.command == "chat"
     topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
+    if options.command == "mqtt":
+        topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(gap_wait=BRIDGE_GAP_WAIT))
     config = network(options, lan=True, topics=topics)
     if options.command not in READERS:
         config = config.with_options("delivery.publish_only=true")

@@ -1,0 +1,50 @@
+"""Warnings that a flood of messages cannot multiply."""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from collections import defaultdict
+from dataclasses import dataclass
+
+from dtt.cli import _options
+from dtt.cli._peek import printable
+
+#: The least time between two lines of one kind, in seconds.
+INTERVAL = 60
+
+#: The most characters of a warning's detail.
+MAX_DETAIL = 300
+
+
+@dataclass
+class _Tally:
+    printed_at: float = -math.inf
+    count: int = 0
+    detail: str = ""
+
+
+class Warnings:
+    """Prints the first warning of a kind at once, and then a count of the further ones."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
+
+    def add(self, kind: str, detail: str) -> None:
+        """``kind`` is a constant text."""
+        with self._lock:
+            self._tallies[kind].count += 1
+            self._tallies[kind].detail = detail[:MAX_DETAIL]
+        self.flush()
+
+    def flush(self, interval: float = INTERVAL) -> None:
+        now = time.monotonic()
+        with self._lock:
+            for kind, tally in self._tallies.items():
+                if tally.count and now - tally.printed_at >= interval:
+                    others = f" (and {tally.count - 1} more)" if tally.count > 1 else ""
+                    _options.tell(f"{kind}: {printable(tally.detail)}{others}")
+                    tally.count = 0
+                    tally.printed_at = now

@@ -1,0 +1,178 @@
+"""Guarantee M5 of docs/reference/mqtt.md: what a bridge survives, and what ends it."""
+
+from __future__ import annotations
+
+import json
+import socket
+import subprocess
+
+import pytest
+from conftest import PATIENCE
+from mqtt_sites import Sites, heard, start
+
+pytestmark = pytest.mark.mqtt
+
+
+def content(name: str, payload: bytes = b"x", **fields: object) -> bytes:
+    return json.dumps({"mqtt": 1, "topic": name, **fields}, separators=(",", ":")).encode() + b"\n" + payload
+
+
+def test_no_message_of_the_topic_stops_the_bridge(sites: Sites) -> None:
+    home = sites.add("home", "--both", "#", "--in", "$SYS/x", config="max_packet_size 5000\nmessage_size_limit 2000")
+    start(home)
+    at_home = home.listen()
+    member = sites.member()
+
+    invalid = [b"hello", b"\xff", b"[" * 3000, content("a/#"), content("a\x01b"), content("a", response_topic="+")]
+    for bad in invalid * 50:
+        member.broadcast(bad)
+    member.set("plain", "21.5")
+
+    # mosquitto announces only its first limit, and disconnects a client whose name has more than 200 levels.
+    refused = [content("a", b"x" * 5000), content("a", b"x" * 2001), content("$SYS/x")]
+    refused += [content("a/" * 300), content("a/" * 300, qos=0)]
+    member.broadcast(content("dtt/link", b"forged"))
+    for number, bad in enumerate(refused):
+        member.broadcast(bad)
+        member.broadcast(content(f"good/{number}"))
+
+    at_home.wait_for("good/4")
+    assert list(dict.fromkeys(heard(at_home))) == [f"good/{number} x" for number in range(5)]
+    assert not at_home.count("forged")
+
+    home.bridge.wait_for("a value is not a retained MQTT message: 'plain'")
+    home.bridge.stop()
+    assert home.bridge.count("at most 5000 are possible") == 1
+    assert 2 <= home.bridge.count("not a valid MQTT message") < 10
+
+
+def test_a_value_that_ends_connections_is_given_up(sites: Sites) -> None:
+    home = sites.add("home", "--in", "#")
+    start(home)
+    member = sites.member()
+    member.set("/" * 250, content("/" * 250, retain=True))
+    home.bridge.wait_for("the connection ends each time")
+
+    member.set("good", content("good", retain=True))
+    home.wait_until_retained({"good": "x"})
+    assert home.broker.count("-watch (") == 1 + 4
+
+
+def test_no_message_of_the_broker_stops_the_bridge(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    at_home = home.listen(format="%t %l")
+
+    largest = (1 << 20) - len(content("big", b""))
+    cabin.publish("big", b"x" * largest)
+    cabin.publish("big", b"x" * (largest + 1))
+    cabin.publish("odd", "x", "-D", "publish", "user-property", "key", "\ufeffvalue")
+    cabin.publish("end", "x")
+
+    at_home.wait_for("end")
+    assert heard(at_home) == [f"big {largest}", "odd 1", "end 1"]
+    assert cabin.bridge.count("an oversized message is dropped: 'big'") == 1
+    assert cabin.bridge.count("a message is sent without its properties: 'odd'") == 1
+
+
+def test_a_retained_message_beyond_the_table_is_delivered_and_not_undone(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--both", "#")
+    home = sites.add("home", "--both", "#")
+    cabin.launch(options="values.size=70KiB").wait_for("connected to")
+    start(home)
+
+    largest = (64 << 10) - len(content("fits", b"", retain=True))
+    tracked = {"fits": "x" * largest, "n" * 255: "x"}
+    untracked = {"over": "x" * (largest + 1), "n" * 256: "x", "full": "x" * 10_000}
+    for name, payload in (tracked | untracked).items():
+        cabin.retain(name, "old")
+        cabin.retain(name, payload)
+    home.wait_until_retained(tracked | untracked)
+    assert cabin.bridge.count("a retained message will not be repaired: 'over'")
+
+    home.broker.kill()
+    home.start_broker()
+    home.wait_until_retained(tracked)
+    assert cabin.retained() == tracked | untracked
+
+
+def test_tls_passwords_and_an_access_list(sites: Sites) -> None:
+    folder = sites.folder
+    request = (
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=broker -keyout key -out cert"
+    )
+    subprocess.run([*request.split(), "-addext", "subjectAltName=IP:127.0.0.1"], cwd=folder, check=True)
+    subprocess.run(["mosquitto_passwd", "-c", "-b", "users", "bridge", "sésame"], cwd=folder, check=True)
+    (folder / "acl").write_text("user bridge\ntopic readwrite open/#\ntopic write dtt/link\n")
+    (folder / "right").write_text("sésame\r\n", encoding="utf-16")
+    (folder / "wrong").write_text("sésame2")
+
+    port = sites.reserve_port()
+    files = {"certfile": "cert", "keyfile": "key", "password_file": "users", "acl_file": "acl"}
+    config = f"listener {port} 127.0.0.1\n" + "".join(f"{key} {folder / name}\n" for key, name in files.items())
+    home = sites.add("home", "--both", "#", "--username", "bridge", "--password-file", folder / "wrong", config=config)
+
+    home.url = f"mqtt://127.0.0.1:{port}"
+    home.launch().wait_for("does this port need mqtts://")
+    home.bridge.stop()
+
+    home.url = f"mqtts://127.0.0.1:{port}"
+    assert home.launch().wait() == 1
+    assert home.bridge.count("is not trusted: self")
+
+    home.flags += ["--ca-file", folder / "cert", "-vv"]
+    assert home.launch().wait() == 4
+    assert home.bridge.count("refuses the bridge: Not authorized")
+    assert not home.bridge.count("sésame")
+
+    home.flags += ["--password-file", folder / "right"]
+    start(home)
+    at_home = home.listen()
+    member = sites.member()
+    member.broadcast(content("closed/x"))
+    member.broadcast(content("open/x"))
+    at_home.wait_for("open/x")
+    home.bridge.wait_for("the broker refuses a message: 'closed/x': Not authorized")
+    home.drain("open/drain")
+
+
+@pytest.mark.parametrize(
+    ("answers", "code", "cause"),
+    [
+        (["20020001"], 1, "does not support MQTT 5"),
+        (["2003000000", "900400010087"], 4, "refuses the subscription to 'a/#': Not authorized"),
+    ],
+)
+def test_refusals_that_mosquitto_does_not_give(sites: Sites, answers: list[str], code: int, cause: str) -> None:
+    home = sites.add("home", "--out", "a/#")
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(PATIENCE)
+        home.url = f"mqtt://127.0.0.1:{server.getsockname()[1]}"
+        home.launch()
+
+        with server.accept()[0] as client:
+            for answer in answers:
+                client.recv(1000)
+                client.sendall(bytes.fromhex(answer))
+            assert home.bridge.wait() == code
+
+    assert cause in home.bridge.lines()[-1]
+
+
+@pytest.mark.parametrize("config", ["max_qos 0", "retain_available false"])
+def test_a_broker_that_lacks_a_feature(sites: Sites, config: str) -> None:
+    home = sites.add("home", "--in", "#", config=config)
+    assert home.launch().wait() == 1
+    assert home.bridge.count("lacks a feature")
+
+
+def test_a_damaged_state_and_a_missing_extra_are_named(sites: Sites) -> None:
+    home = sites.add("home", "--in", "#")
+    assert home.launch("import sys\nsys.modules['paho'] = None").wait() == 1
+    assert home.bridge.lines() == ["dtt: dtt mqtt needs paho-mqtt 2: in dtt's clone, run pip install './python[mqtt]'"]
+
+    start(home)
+    home.bridge.stop()
+    [state] = home.folder.glob("mqtt-*")
+    state.write_bytes(b"x" * 5000)
+    assert home.launch().wait() == 1
+    assert home.bridge.count(f"{state} cannot be opened")
