@@ -20,6 +20,7 @@ import "C"
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"runtime/cgo"
 	"runtime/debug"
@@ -55,6 +56,9 @@ type MemberResponse struct {
 // RequestAny is like [Topic.Request], to any other member that has a handler. Calls are spread over the members, and at most one handler
 // acts on each: a call moves on only from a member that is busy (see [ErrHandlerBusy]), has no handler or cannot be reached. It waits for
 // a member that accepts the request until the context ends.
+//
+// If the deadline passes during that wait, no handler has acted. The error then matches [ErrMemberBusy], [ErrNotAMember] or
+// [ErrUnsupported] as well as [context.DeadlineExceeded]. After the context's error alone, a handler may have acted.
 func (t *Topic) RequestAny(ctx context.Context, request []byte) (MemberResponse, error) {
 	return t.RequestAnyWith(ctx, request)
 }
@@ -85,13 +89,42 @@ func (t *Topic) RequestAnyWith(ctx context.Context, request []byte, options ...R
 		option(&chosen)
 	}
 	var answer *C.dtt_answer_t
-	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
-		return C.dtt_topic_request_any_with(t, data(request), C.size_t(len(request)), C.DTT_FOREVER, chosen.nick, chosen.wait, &answer, err)
-	})
+	ask := func(t *C.dtt_topic_t, limit C.uint64_t, err why) status {
+		return C.dtt_topic_request_any_with(t, data(request), C.size_t(len(request)), limit, chosen.nick, chosen.wait, &answer, err)
+	}
+
+	var err error
+	if chosen.searchesUntilDeadline(ctx) {
+		// Only the library knows whether a member has the request at the deadline.
+		chosen.wait = C.DTT_WAIT_WITHIN_TIMEOUT
+		err = withDeadlineError(t.handle.waitWithLimit(ctx, ask))
+	} else {
+		err = t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return ask(t, C.DTT_FOREVER, err) })
+	}
 	if err != nil {
 		return MemberResponse{}, err
 	}
 	return takeResponse(answer), nil
+}
+
+// searchesUntilDeadline tells whether the context's deadline is what limits the search for a member.
+func (r requesting) searchesUntilDeadline(ctx context.Context) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline || ctx.Err() != nil {
+		return false
+	}
+	return r.wait == C.DTT_WAIT_WITHIN_TIMEOUT || r.wait >= milliseconds(time.Until(deadline))
+}
+
+// withDeadlineError makes the errors with which such a search ends at the deadline match the context's.
+func withDeadlineError(err error) error {
+	switch {
+	case errors.Is(err, ErrTimeout):
+		return context.DeadlineExceeded
+	case errors.Is(err, ErrMemberBusy), errors.Is(err, ErrNotAMember), errors.Is(err, ErrUnsupported):
+		return fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
+	}
+	return err
 }
 
 // takeResponse copies an answer and frees it.

@@ -418,8 +418,7 @@ async def any_member_is_asked_again_after_its_handler_answers_busy(world: World)
 async def any_member_is_awaited_until_the_call_ends(world: World) -> None:
     client, server = await world.pair()
     canceled, waiting = world.ask_any(client, b"canceled"), world.ask_any(client, b"job")
-    # Go reports the end of its context.
-    assert (await world.ask_any(client, b"expired", 100).outcome).code in (Code.UNSUPPORTED, Code.TIMEOUT)
+    await world.ask_any(client, b"expired", 100).fails(Code.UNSUPPORTED)
     world.driver.cancel(canceled)
     assert (await canceled.outcome).kind == "canceled"
     await world.driver.do("handle", server.name, "plain")

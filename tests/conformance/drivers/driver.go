@@ -534,7 +534,7 @@ func main() {
 				out.Println(id, "ok", value)
 			case errors.Is(err, context.Canceled):
 				out.Println(id, "canceled")
-			case errors.Is(err, context.DeadlineExceeded):
+			case errors.Is(err, context.DeadlineExceeded) && failure.Status == 0:
 				out.Println(id, "error", int(dtt.ErrTimeout), failure.IsWritten, failure.IsLogLocked, failure.Refusal, err)
 			default:
 				out.Println(id, "error", int(failure.Status), failure.IsWritten, failure.IsLogLocked, failure.Refusal, err)
