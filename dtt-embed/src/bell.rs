@@ -18,7 +18,7 @@ use crate::{
 /// rings it, too.
 #[derive(Debug, Default)]
 pub(crate) struct Bell {
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
     rung: Condvar,
 }
 
@@ -33,6 +33,14 @@ struct State {
     descriptor: Option<Descriptor>,
 }
 
+impl State {
+    fn raise(&mut self) {
+        if let Some(descriptor) = &mut self.descriptor {
+            descriptor.raise();
+        }
+    }
+}
+
 impl Bell {
     /// The argument of [`Bell::wait`]. Take it before you look at what you wait for.
     pub(crate) fn count(&self) -> u64 {
@@ -42,8 +50,13 @@ impl Bell {
     pub(crate) fn ring(&self) {
         let mut state = self.lock();
         state.count += 1;
-        if !exit::parks_threads() {
-            state.descriptor.iter_mut().for_each(Descriptor::raise);
+        match &mut state.descriptor {
+            Some(_) if exit::has_begun() => {
+                let state = self.state.clone();
+                exit::after_parking(Box::new(move || state.lock().unpoisoned().raise()));
+            }
+            Some(descriptor) => descriptor.raise(),
+            None => {}
         }
         let (waiting, wakers) = (state.waiting, std::mem::take(&mut state.wakers));
         drop(state);
@@ -107,7 +120,7 @@ impl Bell {
     }
 
     pub(crate) fn raise(&self) {
-        self.lock().descriptor.iter_mut().for_each(Descriptor::raise);
+        self.lock().raise();
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -9,6 +9,9 @@ from collections.abc import Callable
 
 from dtt import _dtt, _green
 
+#: How often :func:`join` looks whether a thread was detached, in seconds.
+_POLL_INTERVAL = 0.002
+
 _threads: dict[str, threading.Thread | _green.RealThread] = {}
 #: Reentrant, for signal handlers.
 _starting = threading.RLock()
@@ -47,15 +50,26 @@ def report(error: BaseException) -> None:
         threading.excepthook(threading.ExceptHookArgs(arguments))
 
 
+def is_running(name: str) -> bool:
+    return name in _threads
+
+
+def detach(name: str) -> None:
+    """:func:`join` no longer waits for this thread, which has left native code."""
+    _threads.pop(name, None)
+
+
 def join(limit: float) -> None:
     """Waits until the threads have ended, for this many seconds at most. Their mailboxes have been stopped. After
     this, no thread starts."""
     global _ended
     _ended = True
     deadline = time.monotonic() + limit
-    for thread in list(_threads.values()):
-        if thread is not threading.current_thread():
-            thread.join(max(0.0, deadline - time.monotonic()))
+    for name, thread in list(_threads.items()):
+        if thread is threading.current_thread():
+            continue
+        while is_running(name) and thread.is_alive() and time.monotonic() < deadline:
+            thread.join(_POLL_INTERVAL)
 
 
 def forked() -> None:

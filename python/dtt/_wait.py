@@ -8,6 +8,7 @@ loop are over at the same time, it wakes the loop once.
 from __future__ import annotations
 
 import contextlib
+import enum
 import functools
 import itertools
 import os
@@ -30,6 +31,10 @@ T = TypeVar("T")
 #: How long the end of the process waits for the threads to end, in seconds. This is a part of the limit for closing.
 THREADS_LIMIT = 0.4
 
+#: How long daemon threads stay parked after the nodes have closed at exit, in seconds. The process has usually ended by
+#: then. If not, a later exit handler may be waiting for such a thread, as ``logging`` does for a handler's lock.
+PARKING_LIMIT = 2.0
+
 #: After this many sends of a task, its loop gets a turn. So a task that never has to wait starves nobody.
 SENDS = 64
 
@@ -50,9 +55,19 @@ movers: set[Callable[[asyncio.AbstractEventLoop], object]] = set()
 _last_loop: weakref.ref[asyncio.AbstractEventLoop] | None = None
 #: The loops of the main thread that wake every LOOK seconds.
 _looking: weakref.WeakSet[asyncio.AbstractEventLoop] = weakref.WeakSet()
-_ended = False
-#: Futures that nobody will wake. They are kept so that nothing warns about their end.
-_standing: list[object] = []
+
+
+class _Stage(enum.Enum):
+    """How far the exit has come."""
+
+    RUNNING = enum.auto()
+    PARKING = enum.auto()
+    UNPARKED = enum.auto()
+
+
+_stage = _Stage.RUNNING
+#: Held while the nodes close at exit. A real thread waits for it, also under gevent.
+_closing: threading.Lock = _green.original("_thread", "allocate_lock")()
 
 
 def is_forked() -> bool:
@@ -66,8 +81,8 @@ def is_forked() -> bool:
 
 def stands_still() -> bool:
     """Whether this is a daemon thread while the interpreter ends. Such a thread can do nothing useful. It is neither
-    woken nor told that its node is closed, since that would only make it print an error."""
-    return _ended and threading.current_thread().daemon
+    woken nor told that its node is closed until ``PARKING_LIMIT``, since that would only make it print an error."""
+    return _stage is _Stage.PARKING and threading.current_thread().daemon
 
 
 def add(
@@ -76,14 +91,13 @@ def add(
     """Begins a wait. When it is over, ``then`` is called once, in ``loop`` if there is one. If the loop is closed by
     then, ``closed`` is called instead, outside of the loop."""
     _dtt.check_fork()
-    if stands_still():
-        _standing.append(then)
-        return 0
-    if _ended:
-        raise ClosedError("the interpreter ends, and every node is closed")
-    _services.ensure("dtt-wake", _wake)
+    if _stage is _Stage.RUNNING:
+        _services.ensure("dtt-wake", _wake)
     number = next(_numbers)
     _waits[number] = (loop, then, closed)
+    # Only now, so that the wait cannot miss the end of parking.
+    if _stage is not _Stage.RUNNING and not stands_still() and forget(number):
+        raise ClosedError("the interpreter ends, and every node is closed")
     if loop is not None and loop not in _looking and _is_main_thread():
         _looking.add(loop)
         # The loop may be another thread's, or closed.
@@ -111,30 +125,43 @@ def forget(number: int) -> bool:
 
 
 def _wake() -> None:
-    """Wakes waits until the process ends."""
+    """Wakes waits until the process exits, and all that remain if the exit outlasts ``PARKING_LIMIT``."""
+    global _stage
+    sleep = _green.original("time", "sleep")
     while (numbers := _dtt.take_wakes()) is not None:
-        due: dict[asyncio.AbstractEventLoop, list[Callable[[], object]]] = {}
-        for number in numbers:
-            wait = _waits.pop(number, None)
-            if wait is None:
-                continue
-            loop, then, closed = wait
-            if loop is not None and closed is not None and loop.is_closed():
-                loop, then = None, closed
-            if loop is None:
-                try:
-                    then()
-                except BaseException as error:
-                    _services.report(error)
-            else:
-                due.setdefault(loop, []).append(then)
-        for loop, thens in due.items():
+        _wake_each(numbers)
+
+    _services.detach("dtt-wake")
+    with _closing:
+        sleep(PARKING_LIMIT)
+
+    _stage = _Stage.UNPARKED
+    _wake_each(list(_waits))
+
+
+def _wake_each(numbers: list[int]) -> None:
+    due: dict[asyncio.AbstractEventLoop, list[Callable[[], object]]] = {}
+    for number in numbers:
+        wait = _waits.pop(number, None)
+        if wait is None:
+            continue
+        loop, then, closed = wait
+        if loop is not None and closed is not None and loop.is_closed():
+            loop, then = None, closed
+        if loop is None:
             try:
-                loop.call_soon_threadsafe(_call_all, loop, thens)
+                then()
             except BaseException as error:
-                # In a closed loop, nothing waits. An exception here must not keep the other loops from their turn.
-                if not (isinstance(error, RuntimeError) and loop.is_closed()):
-                    _services.report(error)
+                _services.report(error)
+        else:
+            due.setdefault(loop, []).append(then)
+    for loop, thens in due.items():
+        try:
+            loop.call_soon_threadsafe(_call_all, loop, thens)
+        except BaseException as error:
+            # In a closed loop, nothing waits. An exception here must not keep the other loops from their turn.
+            if not (isinstance(error, RuntimeError) and loop.is_closed()):
+                _services.report(error)
 
 
 def running_loop() -> asyncio.AbstractEventLoop | None:
@@ -232,7 +259,7 @@ def acquire(lock: threading.Lock | _green.Wait, timeout: float = -1.0) -> bool:
 
 async def done(call: _dtt.Call[object]) -> None:
     """Waits until a call of the engine is done."""
-    if not call.done():
+    while not call.done():
         with awaited() as (number, future):
             if not call.arm(number):
                 await future
@@ -245,10 +272,8 @@ async def result(call: _dtt.Call[T]) -> T:
         return call.result()
     except DttError:
         if stands_still():
-            import asyncio
-
-            _standing.append(future := asyncio.get_running_loop().create_future())
-            await future
+            with awaited() as (_, unparked):
+                await unparked
         raise
     except BaseException:
         call.cancel()
@@ -270,7 +295,7 @@ async def after_send() -> None:
 
 def block_done(call: _dtt.Call[object]) -> None:
     """Waits until a call of the engine is done, without the interpreter's lock."""
-    if not call.done():
+    while not call.done():
         with blocked() as (number, lock):
             if not call.arm(number):
                 acquire(lock)
@@ -283,7 +308,8 @@ def block(call: _dtt.Call[T]) -> T:
         return call.result()
     except DttError:
         if stands_still():
-            threading.Event().wait()
+            with blocked() as (_, unparked):
+                acquire(unparked)
         raise
     except BaseException:
         call.cancel()
@@ -292,16 +318,30 @@ def block(call: _dtt.Call[T]) -> T:
 
 def end() -> None:
     """Closes all nodes and ends the threads of this package before the interpreter ends."""
-    global _ended
-    if _ended or is_forked():
+    global _stage
+    if _stage is not _Stage.RUNNING or is_forked():
         return
-    _ended = True
-    _dtt.stop_wakes()
-    with contextlib.suppress(Exception):
-        _dtt.close_all_nodes()
+
+    threading.excepthook = functools.partial(_report_unless_closed, threading.excepthook)
+    with _closing:
+        # Only that thread can end the parking, and Python starts no thread at exit.
+        _stage = _Stage.PARKING if _services.is_running("dtt-wake") else _Stage.UNPARKED
+        _dtt.stop_wakes()
+        with contextlib.suppress(Exception):
+            _dtt.close_all_nodes()
+
     for stop in (_dtt.stop_rotations, _dtt.stop_log):
         stop()
     _services.join(THREADS_LIMIT)
+
+
+def _report_unless_closed(
+    report: Callable[[threading.ExceptHookArgs], object], failure: threading.ExceptHookArgs
+) -> None:
+    """A thread that ends because the exit has closed its node has done nothing wrong. Besides, Python aborts if a daemon
+    thread is printing when the interpreter ends."""
+    if not issubclass(failure.exc_type, ClosedError):
+        report(failure)
 
 
 _has_finalizer = threading.Event()
@@ -320,9 +360,19 @@ def end_with_worker() -> None:
 
 
 def _end_worker() -> None:
-    # The worker's other threads may still use their nodes. Before Python 3.13, it joins them by this call only afterward.
-    threading._shutdown()  # type: ignore[attr-defined]
-    end()
+    """Closes the nodes after the worker's other threads, which may still use them."""
+    if not threading.main_thread().is_alive():
+        end()
+        return
+
+    # Before Python 3.13, the worker has yet to print its exception, and then joins its threads by this function.
+    join_threads: Callable[[], None] = vars(threading)["_shutdown"]
+
+    def join_threads_and_end() -> None:
+        join_threads()
+        end()
+
+    threading._shutdown = join_threads_and_end  # type: ignore[attr-defined]
 
 
 if hasattr(os, "register_at_fork"):

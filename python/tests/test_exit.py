@@ -297,3 +297,79 @@ def test_a_forked_worker_closes_its_node_after_its_threads(testnet: dtt.Testnet,
         assert set(tmp_path.iterdir()) == {program, log}
         for _ in range(100):
             next(messages)
+
+
+FAILING_WORKER = """
+import multiprocessing, os, sys, threading
+import dtt
+
+def end_abruptly():
+    threading.main_thread().join()
+    os._exit(1)
+
+def work():
+    global node
+    node = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[1:])).start()
+    threading.Thread(target=end_abruptly).start()
+    raise ValueError("the reason")
+
+multiprocessing.get_context("fork").Process(target=work).start()
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="it forks")
+def test_a_forked_worker_prints_its_exception_before_it_waits_for_its_threads(testnet: dtt.Testnet) -> None:
+    assert "ValueError: the reason" in run_program(FAILING_WORKER, *testnet.bootstrap).stderr
+
+
+#: Exit handlers that were registered before dtt's run after it: this one, and that of `logging`.
+LATE_HANDLER = """
+import asyncio, atexit, logging, sys, threading, time
+awaited = []
+atexit.register(lambda: [thread.join() for thread in awaited])
+import dtt
+
+config = dtt.Testnet.node_config_for(sys.argv[2:])
+node = dtt.blocking.Node(config).start()
+topic = node.join(dtt.Ticket.create())
+began = threading.Event()
+
+def publish():
+    while True:
+        topic.broadcast(b"reading")
+        began.set()
+        time.sleep(0.001)
+
+def log():
+    handler = logging.Handler()
+    handler.emit = lambda record: publish()
+    logging.getLogger("app").addHandler(handler)
+    logging.getLogger("app").warning("reading")
+
+def read():
+    for _ in topic.events():
+        began.set()
+
+def wait():
+    began.set()
+    topic.joined()
+
+def loop():
+    async def main():
+        async with dtt.Node(config) as node, node.join(dtt.Ticket.create()) as topic:
+            began.set()
+            await topic.joined()
+    asyncio.run(main())
+
+thread = threading.Thread(target=globals()[sys.argv[1]], daemon=True)
+thread.start()
+if sys.argv[1] != "log":
+    awaited.append(thread)
+began.wait()
+"""
+
+
+@pytest.mark.parametrize("work", ["publish", "log", "read", "wait", "loop"])
+def test_a_later_exit_handler_can_wait_for_a_daemon_thread(testnet: dtt.Testnet, work: str) -> None:
+    done = run_program(LATE_HANDLER, work, *testnet.bootstrap)
+    assert (done.returncode, done.stderr) == (0, "")
