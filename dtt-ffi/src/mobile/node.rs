@@ -161,6 +161,13 @@ impl RawNode {
         Ok(SyncReport { outcome: report.outcome.name().to_owned(), keeper_answered: report.keeper_answered })
     }
 
+    /// The sync of a hidden app. It leaves the report of a loss to the program's next sync.
+    pub async fn sync_unattended(&self, limit: Millis, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        let node = self.node.get()?;
+        run(cancel, async move { node.sync_unattended(limit.into()).await }).await?;
+        Ok(())
+    }
+
     /// Whether the node is suspended.
     pub fn is_suspended(&self) -> bool {
         self.node.get().is_ok_and(|node| node.is_suspended())

@@ -525,6 +525,11 @@ uint64_t uniffi_dtt_fn_method_rawnode_suspend(uint64_t ptr, RustBuffer cancel
 uint64_t uniffi_dtt_fn_method_rawnode_sync_report(uint64_t ptr, uint64_t limit, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC_UNATTENDED
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC_UNATTENDED
+uint64_t uniffi_dtt_fn_method_rawnode_sync_unattended(uint64_t ptr, uint64_t limit, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWREQUEST
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWREQUEST
 uint64_t uniffi_dtt_fn_clone_rawrequest(uint64_t handle, RustCallStatus *_Nonnull out_status
@@ -1699,6 +1704,12 @@ uint16_t uniffi_dtt_checksum_method_rawnode_suspend(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC_REPORT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC_REPORT
 uint16_t uniffi_dtt_checksum_method_rawnode_sync_report(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC_UNATTENDED
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC_UNATTENDED
+uint16_t uniffi_dtt_checksum_method_rawnode_sync_unattended(void
 
 );
 #endif

@@ -60,7 +60,7 @@ import Dispatch
             if visible {
                 try? await node.resume()
             } else {
-                if !node.isSuspended { _ = try? await node.sync(within: syncLimit) }
+                if !node.isSuspended { try? await node.syncUnattended(within: syncLimit) }
                 if !Task.isCancelled { try? await node.suspend() }
             }
             self.endings.removeValue(forKey: number)?()

@@ -205,6 +205,11 @@ public final class Node: Sendable {
         try await native { [raw] in try await raw.syncReport(limit: limit, cancel: $0) }
     }
 
+    /// The sync of a hidden app. It leaves the report of a loss to the program's next sync.
+    func syncUnattended(within limit: Duration) async throws {
+        try await native { [raw] in try await raw.syncUnattended(limit: limit, cancel: $0) }
+    }
+
     /// Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. Cancelling the
     /// task does not stop this.
     public func resume() async throws {

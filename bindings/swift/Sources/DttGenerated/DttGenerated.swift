@@ -1837,6 +1837,11 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
      */
     func syncReport(limit: Millis, cancel: RawCancel?) async throws  -> SyncReport
 
+    /**
+     * The sync of a hidden app. It leaves the report of a loss to the program's next sync.
+     */
+    func syncUnattended(limit: Millis, cancel: RawCancel?) async throws
+
 }
 /**
  * A node has what topics need: an endpoint, the gossip layer and the DHT.
@@ -2184,6 +2189,25 @@ open func syncReport(limit: Millis, cancel: RawCancel?)async throws  -> SyncRepo
             completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
             freeFunc: ffi_dtt_rust_future_free_rust_buffer,
             liftFunc: FfiConverterTypeSyncReport_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * The sync of a hidden app. It leaves the report of a loss to the program's next sync.
+     */
+open func syncUnattended(limit: Millis, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawnode_sync_unattended(
+                        self.uniffiCloneHandle(),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -11892,6 +11916,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_sync_report() != 38732) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_sync_unattended() != 52119) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_answer() != 2365) {

@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 @testable import Dtt
@@ -41,6 +42,25 @@ import Testing
         #expect(endedSuspended.all == [true, false] && !pair.bob.isSuspended)
         try await pair.close()
         #expect(lifecycle.set(visible: false) == nil)
+    }
+
+    @MainActor @Test func aHiddenAppLeavesTheReportOfALossToTheProgram() async throws {
+        let path = FileManager.default.temporaryDirectory.appendingPathComponent("dtt-\(UUID().uuidString).log").path
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let keeper = try await Node(try await testnet.value.nodeConfig.withOptions("log.path=\(path),delivery.max_payload=4KiB"))
+        let kept = try await keeper.join("loss", secret: "secret")
+        let phone = try await node()
+        let topic = try await phone.join("loss", secret: "secret")
+        try await topic.joined(within: .seconds(120))
+        try await topic.broadcast(String(repeating: "x", count: 6000))
+
+        let lifecycle = Lifecycle(phone, syncLimit: .seconds(120)) { _ in {} }
+        await lifecycle.set(visible: false)?.value
+        #expect(try await phone.syncReport(within: .seconds(120)).outcome == "messages_lost")
+
+        try await phone.close()
+        try await kept.close()
+        try await keeper.close()
     }
 
     @MainActor @Test(.timeLimit(.minutes(3))) func anExpiredBackgroundTaskEndsOnceAndSuspends() async throws {

@@ -13,9 +13,12 @@ import dtt.AndroidLifecycle;
 import dtt.AndroidStart;
 import dtt.Node;
 import dtt.Testnet;
+import dtt.Topic;
 import java.time.Duration;
 import java.util.Set;
+import org.junit.Rule;
 import org.junit.Test;
+import org.junit.rules.TemporaryFolder;
 import org.junit.runner.RunWith;
 import org.robolectric.Robolectric;
 import org.robolectric.RobolectricTestRunner;
@@ -31,6 +34,9 @@ import org.robolectric.shadows.ShadowWifiManager;
 @RunWith(RobolectricTestRunner.class)
 @Config(sdk = 35, manifest = Config.NONE)
 public class AarTest {
+    @Rule
+    public final TemporaryFolder folder = new TemporaryFolder();
+
     /** One test, since the library keeps the first application for the whole process. */
     @Test
     public void nodesFollowTheNetworkAndTheActivities() throws Exception {
@@ -62,7 +68,7 @@ public class AarTest {
             becomes(node, false);
             second.restart().resume();
             becomes(node, true);
-            second.pause().stop();
+            hidingLeavesTheReportOfALoss(testnet, node, second);
 
             try (Node late = AndroidLifecycle.follow(Node.spawn(testnet.nodeConfig()).join())) {
                 becomes(late, false);
@@ -70,6 +76,21 @@ public class AarTest {
                 assertTrue(late.isSuspended());
             }
         }
+    }
+
+    private void hidingLeavesTheReportOfALoss(Testnet testnet, Node node, ActivityController<Activity> activity) throws Exception {
+        Duration patience = Duration.ofMinutes(2);
+        String options = "delivery.max_payload=4KiB,log.path=" + folder.getRoot() + "/log";
+        Node keeper = Node.spawn(testnet.nodeConfig().withOptions(options)).join();
+        keeper.join("loss", "secret").join();
+        Topic topic = node.join("loss", "secret").join();
+        assertTrue(node.sync(patience).join());
+        topic.broadcast(new byte[6000]).join();
+
+        activity.pause().stop();
+        becomes(node, false);
+        assertEquals("messages_lost", node.syncReport(patience).join().getOutcome());
+        keeper.closeAndWait().join();
     }
 
     private static int observed(String what) {

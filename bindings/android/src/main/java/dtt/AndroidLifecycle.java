@@ -91,7 +91,7 @@ public final class AndroidLifecycle {
             updateLock();
             for (Node node : nodes.keySet()) {
                 if (visible) node.resume();
-                else node.sync(SYNC).thenRun(() -> suspendUnlessChanged(node, change));
+                else UnattendedSync.run(node, SYNC).thenRun(() -> suspendUnlessChanged(node, change));
             }
         }
 

@@ -862,6 +862,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_sync_report(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_sync_unattended(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_answer(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_author(
@@ -1106,6 +1108,8 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawnode_suspend(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_sync_report(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawnode_sync_unattended(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_clone_rawrequest(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
@@ -1620,6 +1624,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_sync_report() and 0xFFFF) != 38732) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync_unattended() and 0xFFFF) != 52119) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_answer() and 0xFFFF) != 2365) {
@@ -4354,6 +4361,11 @@ public interface RawNodeInterface {
      */
     suspend fun `syncReport`(`limit`: Millis, `cancel`: RawCancel?): SyncReport
 
+    /**
+     * The sync of a hidden app. It leaves the report of a loss to the program's next sync.
+     */
+    suspend fun `syncUnattended`(`limit`: Millis, `cancel`: RawCancel?)
+
     companion object
 }
 
@@ -4836,6 +4848,33 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
         { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
         { FfiConverterTypeSyncReport.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * The sync of a hidden app. It leaves the report of a loss to the program's next sync.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `syncUnattended`(`limit`: Millis, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawnode_sync_unattended(
+                uniffiHandle,
+
+        FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
         // Error FFI converter
         RawException.ErrorHandler,
     )

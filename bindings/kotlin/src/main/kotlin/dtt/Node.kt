@@ -177,6 +177,10 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      */
     public suspend fun syncReport(timeout: Duration): SyncReport = native { raw.syncReport(timeout, null) }
 
+    /** The sync of a hidden app. It leaves the report of a loss to the program's next sync. */
+    @JvmSynthetic
+    internal suspend fun syncUnattended(timeout: Duration): Unit = native { raw.syncUnattended(timeout, null) }
+
     /**
      * Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. Cancelling the
      * call does not stop this.
