@@ -118,7 +118,7 @@ pub fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     spawn(arguments, || async move { Box::pin(make()).await })
 }
 
-/// Like [`run`], but this thread makes the future, which can so take its place in a [`crate::SendOrder`].
+/// Like [`run`], but this thread makes the future, which can so take its place among a topic's writes.
 pub fn spawn<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     arguments: impl Hash,
     make: impl FnOnce() -> F,

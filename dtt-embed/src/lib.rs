@@ -9,7 +9,6 @@
 //! - [`Watch`]: the changes of retained values, for the same readers. [`RequestQueue`] is the same for requests.
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
-//! - [`SendOrder`]: concurrent broadcasts, and writes of values, in the order of their calls.
 //! - [`closing`]: what the languages add to closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`place`]: which topic a program means, and how it joins it.
@@ -17,7 +16,7 @@
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
 //! Each file uses only those before it: error, fork, exit, signals, descriptor, runtime, dispatch, foreign, owned and closing, bell, call,
-//! answering, listening, queue, watch and requests. `access`, `hex`, `log`, `place` with `peek`, `send_order` and `sent_at` stand alone.
+//! answering, listening, queue, watch and requests. `access`, `hex`, `log`, `place` with `peek`, and `sent_at` stand alone.
 //! On Windows, `windows` takes the place of fork, signals and descriptor.
 
 pub mod access;
@@ -48,7 +47,6 @@ mod queue;
 mod queue_test;
 mod requests;
 pub mod runtime;
-mod send_order;
 mod sent_at;
 #[cfg(unix)]
 pub mod signals;
@@ -69,7 +67,6 @@ pub use listening::{Listener, Listeners, Listening};
 pub use owned::Owned;
 pub use queue::{Next, Queue, ReadLog};
 pub use requests::{RequestQueue, request_any_options};
-pub use send_order::SendOrder;
 pub use sent_at::representable;
 pub use watch::Watch;
 #[cfg(windows)]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dtt_core::{EndpointAddr, KeptHistory, Protocol};
-use dtt_embed::{Owned, SendOrder, access, closing, request_any_options};
+use dtt_embed::{Owned, access, closing, request_any_options};
 use napi_derive::napi;
 
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
 
 /// A handle to a topic.
 #[napi]
-pub struct Topic(Owned<dtt_core::Topic>, SendOrder);
+pub struct Topic(Owned<dtt_core::Topic>);
 
 /// Which message it is, everywhere and for good. A received message has the same three properties.
 #[napi(object)]
@@ -46,15 +46,14 @@ impl From<dtt_core::MessageId> for MessageId {
 
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
-        let order = SendOrder::of(&topic);
-        Self(Owned::new(topic), order)
+        Self(Owned::new(topic))
     }
 
     fn write(&self, key: String, content: Option<Vec<u8>>, stores: Option<f64>, timeout: f64) -> Result<Call<()>> {
         let (topic, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
         let stores = stores.map(|stores| whole("stores", stores)).transpose()?;
         let stores = stores.map(|stores| usize::try_from(stores).unwrap_or(usize::MAX));
-        Call::try_now(self.1.write(topic, key, content, stores, limit))
+        Call::try_now(topic.write_in_order(key, content, stores, limit))
     }
 }
 
@@ -198,13 +197,15 @@ impl Topic {
     /// Waits until all that is in the topic's log survives a loss of power.
     #[napi]
     pub fn flush(&self) -> Result<Call<()>> {
-        Call::begin(self.1.flush(self.0.get()?.clone()))
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.flush().await })
     }
 
     /// Writes a consistent copy of the log's file.
     #[napi]
     pub fn backup(&self, path: String) -> Result<Call<()>> {
-        Call::begin(self.1.backup(self.0.get()?.clone(), path.into()))
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.backup(path).await })
     }
 
     /// Deletes the topic's messages and values from its log, and closes the topic.
@@ -222,8 +223,8 @@ impl Topic {
     /// Sends a message to the whole swarm. The result is its id. On a topic of version 1 it has none.
     #[napi]
     pub fn broadcast(&self, content: Given) -> Result<Call<Maybe<MessageId>>> {
-        let (topic, content) = (self.0.get()?.clone(), Bytes::from(content.0));
-        Call::try_now(self.1.enqueue(async move {
+        let (topic, content) = (self.0.get()?, Bytes::from(content.0));
+        Call::try_now(topic.send_in_order(|topic| async move {
             match topic.protocol() {
                 Protocol::V1 => topic.broadcast(content).await.map(|()| Maybe(None)),
                 Protocol::V2 => topic.post(content).await.map(|id| Maybe(Some(MessageId::from(id)))),
@@ -234,8 +235,8 @@ impl Topic {
     /// Sends a message to the direct neighbors only.
     #[napi]
     pub fn broadcast_neighbors(&self, content: Given) -> Result<Call<()>> {
-        let (topic, content) = (self.0.get()?.clone(), Bytes::from(content.0));
-        Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }))
+        let (topic, content) = (self.0.get()?, Bytes::from(content.0));
+        Call::try_now(topic.send_in_order(|topic| async move { topic.broadcast_neighbors(content).await }))
     }
 
     /// Waits until so many other members have stored a message of this node, for this many milliseconds at most.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use dtt_core::{AccessList, EndpointAddr, KeptHistory, Member, MessageId, OpenInvitation, Protocol, Removal, parse};
-use dtt_embed::{SendOrder, access, closing, request_any_options};
+use dtt_embed::{access, closing, request_any_options};
 use pyo3::{
     IntoPyObjectExt,
     prelude::*,
@@ -29,17 +29,16 @@ use crate::{
 
 /// A handle to a topic.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Topic(Engine<dtt_core::Topic>, SendOrder);
+pub(crate) struct Topic(Engine<dtt_core::Topic>);
 
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
-        let order = SendOrder::of(&topic);
-        Self(Engine::new(topic), order)
+        Self(Engine::new(topic))
     }
 
     fn write(&self, key: String, content: Option<Vec<u8>>, stores: Option<usize>, timeout: f64) -> PyResult<Call> {
         let (topic, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
-        Ok(Call::try_now(self.1.write(topic, key, content, stores, limit), nothing)?)
+        Ok(Call::try_now(topic.write_in_order(key, content, stores, limit), nothing)?)
     }
 }
 
@@ -172,12 +171,14 @@ impl Topic {
 
     /// Waits until all that is in the topic's log survives a loss of power.
     fn flush(&self) -> Result<Call, Fault> {
-        Call::begin(self.1.flush(self.0.get()?.clone()), nothing)
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.flush().await }, nothing)
     }
 
     /// Writes a consistent copy of the log's file.
     fn backup(&self, path: PathBuf) -> Result<Call, Fault> {
-        Call::begin(self.1.backup(self.0.get()?.clone(), path), nothing)
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.backup(path).await }, nothing)
     }
 
     /// Reads every entry of the log. Returns the counts of messages, bytes, missing and trimmed messages and values, the
@@ -246,15 +247,15 @@ impl Topic {
 
     /// Sends a message to the whole swarm. Returns the parts of its id. On a topic of version 1 it has none.
     fn broadcast(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer_or_text(content, "content")?));
-        let send = async move {
+        let (topic, content) = (self.0.get()?, Bytes::from(buffer_or_text(content, "content")?));
+        let send = |topic: dtt_core::Topic| async move {
             match topic.protocol() {
                 Protocol::V1 => topic.broadcast(content).await.map(|()| None),
                 Protocol::V2 => topic.post(content).await.map(Some),
             }
         };
         let parts = |id: MessageId| (NodeId(id.author), id.session, id.number);
-        Ok(Call::try_now(self.1.enqueue(send), move |py, id| id.map(parts).into_py_any(py))?)
+        Ok(Call::try_now(topic.send_in_order(send), move |py, id| id.map(parts).into_py_any(py))?)
     }
 
     /// Waits until so many other members have stored a message of this node, for this many seconds at most.
@@ -279,8 +280,11 @@ impl Topic {
 
     /// Sends a message to the direct neighbors only.
     fn broadcast_neighbors(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
-        let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer_or_text(content, "content")?));
-        Ok(Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }), nothing)?)
+        let (topic, content) = (self.0.get()?, Bytes::from(buffer_or_text(content, "content")?));
+        Ok(Call::try_now(
+            topic.send_in_order(|topic| async move { topic.broadcast_neighbors(content).await }),
+            nothing,
+        )?)
     }
 
     /// Sets a key's value.

@@ -1,9 +1,6 @@
 //! A topic's retained values.
 
-use std::time::Duration;
-
-use dtt_core::{SetOptions, Value, ValueWatch};
-use js_sys::Date;
+use dtt_core::{Value, ValueWatch};
 use wasm_bindgen::prelude::*;
 
 use crate::{
@@ -56,17 +53,10 @@ impl Topic {
 
 impl Topic {
     fn write(&self, key: String, content: Option<Vec<u8>>, stores: &JsValue, timeout: f64) -> Result<Call> {
-        let (topic, writing, limit) = (self.topic.clone(), self.writing.clone(), time("timeout", timeout)?);
+        let limit = time("timeout", timeout)?;
         let stores = if stores.is_undefined() { None } else { Some(whole("stores", stores)?) };
-        let began = Date::now();
-        Ok(Call::done(async move {
-            // A wait for keepers holds up no later write.
-            let turn = writing.lock().await;
-            let waited = Duration::from_secs(((Date::now() - began) / 1000.0) as u64);
-            let options = SetOptions::default().timeout(limit.saturating_sub(waited));
-            let options = stores.map_or(options, |it| options.stores(usize::try_from(it).unwrap_or(usize::MAX)));
-            topic.write_in_turn(&key, content, options, turn).await
-        }))
+        let stores = stores.map(|stores| usize::try_from(stores).unwrap_or(usize::MAX));
+        Ok(Call::done(self.topic.write_in_order(key, content, stores, limit)))
     }
 }
 

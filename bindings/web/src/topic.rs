@@ -18,15 +18,11 @@ use crate::{
 pub struct Topic {
     pub(crate) topic: dtt_core::Topic,
     node: Node,
-    /// Messages leave in the order of the calls.
-    sending: Rc<Mutex<()>>,
-    /// So do writes of values.
-    pub(crate) writing: Rc<Mutex<()>>,
 }
 
 impl Topic {
     pub fn new(topic: dtt_core::Topic, node: Node) -> Self {
-        Self { topic, node, sending: Rc::default(), writing: Rc::default() }
+        Self { topic, node }
     }
 }
 
@@ -73,15 +69,16 @@ impl Topic {
     }
 
     pub fn broadcast(&self, given: &JsValue, neighbors_only: bool) -> Result<Call> {
-        let (topic, sending, content) = (self.topic.clone(), self.sending.clone(), bytes("content", given)?);
-        Ok(Call::of(async move {
-            let _turn = sending.lock().await;
-            let id = match topic.protocol() {
+        let content = bytes("content", given)?;
+        let sent = self.topic.send_in_order(move |topic| async move {
+            match topic.protocol() {
                 _ if neighbors_only => topic.broadcast_neighbors(content).await.map(|()| None),
                 Protocol::V1 => topic.broadcast(content).await.map(|()| None),
                 _ => topic.post(content).await.map(Some),
-            };
-            Ok(id?.map(
+            }
+        });
+        Ok(Call::of(async move {
+            Ok(sent.await?.map(
                 |it| object! { author: it.author.to_string(), session: it.session as f64, number: it.number as f64 },
             ))
         }))

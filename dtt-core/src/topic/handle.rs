@@ -1,5 +1,6 @@
 mod access;
 mod background;
+mod barrier;
 mod closing;
 mod log;
 mod members;
@@ -19,7 +20,7 @@ use std::{
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
 use tracing::Instrument;
 
-use super::{closer::Closer, parts::Parts, version::Outbound};
+use super::{closer::Closer, parts::Parts, send_order::SendOrder, version::Outbound};
 use crate::{
     access::Access,
     base::{
@@ -59,6 +60,7 @@ impl fmt::Debug for Topic {
 struct Inner {
     parts: Parts,
     outbound: Arc<dyn Outbound>,
+    send_order: SendOrder,
     instance: u64,
     name: Option<String>,
     close_timeout: Duration,

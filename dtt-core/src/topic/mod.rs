@@ -8,6 +8,7 @@ mod features;
 mod handle;
 mod parts;
 mod private;
+mod send_order;
 mod timers;
 mod version;
 

@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    future::pending,
     sync::{
         Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
@@ -12,7 +13,7 @@ use std::{
 
 use ed25519_dalek::SigningKey;
 use futures_util::future::join;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -39,6 +40,9 @@ use crate::{
     },
 };
 
+/// Further writes wait for one of these, since each step of the replica looks at every open catch-up.
+const MAX_LOOKUPS: usize = 512;
+
 #[derive(Debug)]
 pub(crate) struct Values {
     state: Mutex<State>,
@@ -53,6 +57,7 @@ pub(crate) struct Values {
     pub(super) role: Role,
     /// Whether a catch-up of the whole table has ended in this run.
     has_caught_up: AtomicBool,
+    lookups: Semaphore,
 }
 
 #[derive(Debug)]
@@ -93,6 +98,7 @@ impl Values {
             has_lasting_key,
             role,
             has_caught_up: false.into(),
+            lookups: Semaphore::new(MAX_LOOKUPS),
         };
         values.follow_log();
         values.into()
@@ -282,21 +288,32 @@ impl Values {
     // Writing
 
     /// Without a log, a node knows nothing of earlier writes, and its first one might lose to them. So it catches up first.
-    pub(crate) async fn prepare(&self, key: &str) -> Result<()> {
-        if let Some(log) = &self.delivery.log {
-            return log.wait_for_capacity().await;
-        }
-        let key = hash_key(key);
-        let is_known = self.role == Role::Passive && self.read(|machine| machine.get(&key).is_some());
-        if is_known || self.has_caught_up.load(Ordering::SeqCst) {
+    ///
+    /// `turn` completes after all earlier writes, which may make the lookup needless.
+    pub(crate) async fn look_up(&self, key: &str, turn: impl Future<Output = ()>) -> Result<()> {
+        if self.delivery.log.is_some() || self.has_caught_up.load(Ordering::SeqCst) {
             return Ok(());
         }
-        let may_go_by_clock = self.role == Role::Passive && self.read(Machine::has_written);
+
+        let key = hash_key(key);
+        if self.role == Role::Passive && self.read(|machine| machine.get(&key).is_some()) {
+            return Ok(());
+        }
+
+        let needless = async {
+            turn.await;
+            self.until_lookup_is_needless().await;
+        };
+        let lookup = async {
+            let _permit = self.lookups.acquire().await;
+            self.ask_sources(Some(key), Purpose::Write).await
+        };
         let (answer, outcome) = tokio::select! {
             biased;
-            () = self.until_without_host(), if may_go_by_clock => return Ok(()),
-            answered = self.ask_sources(Some(key), Purpose::Write) => answered,
+            () = needless => return Ok(()),
+            answered = lookup => answered,
         };
+
         if answer == Answer::Unsupported {
             return Err(unsupported());
         }
@@ -304,7 +321,15 @@ impl Values {
         Ok(())
     }
 
-    async fn until_without_host(&self) {
+    /// Completes if the node has caught up, or once a leaf that has written before has no host. That leaf goes by its clock.
+    async fn until_lookup_is_needless(&self) {
+        if self.has_caught_up.load(Ordering::SeqCst) {
+            return;
+        }
+        if self.role != Role::Passive || !self.read(Machine::has_written) {
+            return pending().await;
+        }
+
         let is_host = |link: &OpenLink| link.is_neighbor && !link.kind.is_leaf();
         // The sender lives as long as `self`.
         let _ = self.delivery.links.subscribe().wait_for(|view| !view.links.iter().any(is_host)).await;

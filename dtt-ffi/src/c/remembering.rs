@@ -79,7 +79,7 @@ fn read_log(
 /// DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_flush(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || handle::borrow(topic, "topic")?.run_in_order((), |order, topic| order.flush(topic)))
+    entry(error, || Ok(handle::borrow(topic, "topic")?.run((), |topic| async move { topic.flush().await })??))
 }
 
 /// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of the file, and replaces the
@@ -93,7 +93,8 @@ pub unsafe extern "C" fn dtt_topic_backup(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, path) = (handle::borrow(topic, "topic")?, handle::text(path, "path")?);
-        topic.run_in_order(path, |order, topic| order.backup(topic, path.into()))
+        let target = path.to_owned();
+        Ok(topic.run(path, |topic| async move { topic.backup(target).await })??)
     })
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use dtt_core::{EndpointAddr, EndpointId, Protocol, Topic, parse};
 use dtt_embed::{
-    Listeners, SendOrder,
+    Listeners,
     call::{spawn, try_now},
     exit,
 };
@@ -34,7 +34,6 @@ use super::{
 pub struct dtt_topic_t {
     pub(super) topic: Topic,
     pub(super) listeners: Arc<Listeners>,
-    order: SendOrder,
 }
 
 impl Opaque for dtt_topic_t {
@@ -43,7 +42,7 @@ impl Opaque for dtt_topic_t {
 
 impl dtt_topic_t {
     pub(super) fn new(topic: Topic, listeners: Arc<Listeners>) -> Self {
-        Self { order: SendOrder::of(&topic), topic, listeners }
+        Self { topic, listeners }
     }
 
     /// Calls a function with the topic on the library's threads. `arguments` are those that a repeated call must not change.
@@ -56,13 +55,13 @@ impl dtt_topic_t {
         call::run((self.topic.instance(), arguments), || run(topic))
     }
 
-    /// Like [`Self::run`], for a call that takes its place among the topic's broadcasts or writes.
+    /// Like [`Self::run`], for a call that takes its place among the topic's writes.
     pub(super) fn run_in_order<F: Future<Output = dtt_core::Result<()>> + Send + 'static>(
         &self,
         arguments: impl Hash,
-        begin: impl FnOnce(&SendOrder, Topic) -> F,
+        begin: impl FnOnce(&Topic) -> F,
     ) -> Outcome {
-        let begin = || Box::pin(begin(&self.order, self.topic.clone()));
+        let begin = || Box::pin(begin(&self.topic));
         outcome(spawn((self.topic.instance(), arguments), begin))
     }
 
@@ -70,9 +69,12 @@ impl dtt_topic_t {
     pub(super) fn send<T: Send + 'static, F: Future<Output = dtt_core::Result<T>> + Send + 'static>(
         &self,
         data: &[u8],
-        send: impl FnOnce(Topic, Vec<u8>) -> F,
+        send: impl FnOnce(Topic, Vec<u8>) -> F + 'static,
     ) -> Outcome<T> {
-        let begin = || Box::pin(self.order.enqueue(send(self.topic.clone(), data.to_vec())));
+        let begin = || {
+            let content = data.to_vec();
+            Box::pin(self.topic.send_in_order(move |topic| send(topic, content)))
+        };
         outcome(try_now((self.topic.instance(), data), begin))
     }
 

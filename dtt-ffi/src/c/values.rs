@@ -107,8 +107,8 @@ pub unsafe extern "C" fn dtt_topic_delete(
 
 fn write(topic: &dtt_topic_t, key: &str, content: Option<&[u8]>, stores: i32, timeout_ms: u64) -> Outcome {
     let stores = store_count(stores)?;
-    topic.run_in_order((key, content, stores), |order, topic| {
-        order.write(topic, key.to_owned(), content.map(<[u8]>::to_vec), stores, time_limit(timeout_ms))
+    topic.run_in_order((key, content, stores), |topic| {
+        topic.write_in_order(key.to_owned(), content.map(<[u8]>::to_vec), stores, time_limit(timeout_ms))
     })
 }
 

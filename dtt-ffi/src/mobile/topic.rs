@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use dtt_core::{Protocol, Topic};
-use dtt_embed::{SendOrder, Unpoisoned, closing, request_any_options, runtime};
+use dtt_embed::{Unpoisoned, closing, request_any_options, runtime};
 
 use super::{
     call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
@@ -27,7 +27,6 @@ pub struct RawTopic {
     protocol: ProtocolVersion,
     max_message_size: u32,
     pub(super) topic: Held<Topic>,
-    pub(super) send_order: SendOrder,
     /// Its statistics when it was closed.
     last_stats: Mutex<Option<TopicStats>>,
     /// A second close waits for the first one by this.
@@ -55,13 +54,13 @@ impl RawTopic {
     /// Sends a message to the whole swarm.
     pub async fn broadcast(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let topic = self.topic.get()?;
-        run(cancel, self.send_order.enqueue(async move { topic.broadcast(content).await })).await
+        run(cancel, topic.send_in_order(|topic| async move { topic.broadcast(content).await })).await
     }
 
     /// Sends a message to the whole swarm, and returns its id.
     pub async fn post(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome<MessageId> {
         let topic = self.topic.get()?;
-        Ok(run(cancel, self.send_order.enqueue(async move { topic.post(content).await })).await?.into())
+        Ok(run(cancel, topic.send_in_order(|topic| async move { topic.post(content).await })).await?.into())
     }
 
     /// Waits until so many other members have stored a message of this node, but no longer than the limit.
@@ -90,7 +89,7 @@ impl RawTopic {
     /// Sends a message to the direct neighbors only.
     pub async fn broadcast_neighbors(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let topic = self.topic.get()?;
-        run(cancel, self.send_order.enqueue(async move { topic.broadcast_neighbors(content).await })).await
+        run(cancel, topic.send_in_order(|topic| async move { topic.broadcast_neighbors(content).await })).await
     }
 
     /// Asks one member, and waits for the answer of its program, but no longer than the limit.
@@ -201,12 +200,14 @@ impl RawTopic {
 
     /// Waits until all that is in the topic's log survives a loss of power.
     pub async fn flush(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        run(cancel, self.send_order.flush(self.topic.get()?)).await
+        let topic = self.topic.get()?;
+        run(cancel, async move { topic.flush().await }).await
     }
 
     /// Writes a consistent copy of the log's file.
     pub async fn backup(&self, path: String, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        run(cancel, self.send_order.backup(self.topic.get()?, path.into())).await
+        let topic = self.topic.get()?;
+        run(cancel, async move { topic.backup(path).await }).await
     }
 
     /// Deletes the topic's messages and values from its log, and closes the topic. [`RawTopic::close`] then releases it.
@@ -271,7 +272,6 @@ impl RawTopic {
                 Protocol::V2 => ProtocolVersion::V2,
             },
             max_message_size: u32::try_from(topic.max_message_size()).unwrap_or(u32::MAX),
-            send_order: SendOrder::of(&topic),
             topic: Held::new("the topic", topic),
             last_stats: Mutex::default(),
             turn: Default::default(),

@@ -93,7 +93,7 @@ impl RawTopic {
                 .map_err(|_| RawError::argument("stores", format!("{stores} is given, a count from 0 is needed")))
         };
         let (topic, stores) = (self.topic.get()?, stores.map(count).transpose()?);
-        run(cancel, self.send_order.write(topic, key, content, stores, limit.into())).await
+        run(cancel, topic.write_in_order(key, content, stores, limit.into())).await
     }
 
     /// The value that this node has for a key now.

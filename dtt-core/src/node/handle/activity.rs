@@ -142,6 +142,8 @@ impl Node {
     /// are confirmed, as by [`Topic::confirm`] with 0 stores. With `delivery.keepers`, one of those keepers must have stored them. So a
     /// topic without another member is never complete. A topic of protocol version 1 is complete when it has a neighbor.
     ///
+    /// It covers the broadcasts and writes that were begun before it, but does not wait for their `stores`.
+    ///
     /// Calls may overlap, and a canceled call changes nothing for the others. A paused or suspended node is active meanwhile, and is
     /// paused or suspended again before the call returns, which adds to `limit`. Fails if the node is closed.
     pub async fn sync_report(&self, limit: Duration) -> Result<SyncReport> {

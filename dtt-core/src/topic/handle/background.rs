@@ -100,7 +100,7 @@ impl TopicSync {
     pub(crate) async fn run(&mut self) -> SyncOutcome {
         let sync = async {
             self.topic.joined().await.ok()?;
-            Some(self.topic.inner.outbound.sync().await)
+            Some(self.topic.sync_with_begun_calls().await)
         };
         let answer = self.topic.inner.parts.token.run_until_cancelled(sync).await.flatten();
         let Some((outbox, outcome)) = answer else {

@@ -40,12 +40,23 @@ impl Topic {
         Ok(())
     }
 
+    /// Not for programs: runs `send` after the broadcasts that were begun before this call, whenever the result is first polled.
+    #[doc(hidden)]
+    pub fn send_in_order<T, F: Future<Output = Result<T>>, S: FnOnce(Self) -> F>(
+        &self,
+        send: S,
+    ) -> impl Future<Output = F::Output> + use<T, F, S> {
+        self.inner.send_order.broadcasts.enqueue(send(self.clone()))
+    }
+
     /// Hands a message to the gossip layer when that has capacity. Returns the message's session and number.
     pub(super) async fn send(&self, content: Bytes, scope: Scope) -> Result<(u64, u64)> {
         let (parts, size, limit) = (&self.inner.parts, content.len(), self.inner.outbound.max_size(scope));
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
+        // Only for barriers: broadcasts in Rust do not wait for each other.
+        let _place = self.inner.send_order.broadcasts.take_place();
         self.resumed().await?;
         if let Some(access) = self.own_access() {
             access.ensure_writer(self.context().config.timeouts().broadcast_timeout() / 2).await?;

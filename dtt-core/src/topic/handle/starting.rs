@@ -25,6 +25,7 @@ use crate::{
         closer::{Closer, Progress},
         driver::Driver,
         parts::Parts,
+        send_order::SendOrder,
         timers,
         version::{Outbound, Stack},
     },
@@ -52,6 +53,7 @@ impl Topic {
         let topic = Self::new_handle(Arc::new(Inner {
             parts,
             outbound: outbound.clone(),
+            send_order: SendOrder::default(),
             instance,
             name,
             close_timeout,

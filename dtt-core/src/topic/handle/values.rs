@@ -11,6 +11,7 @@ use crate::{
         error::{Error, Result},
         time::{Instant, timeout},
     },
+    topic::send_order::Place,
     values::{SetOptions, Value, ValueWatch, Values},
     wire::v2::{
         filter::{Filter, check_key},
@@ -27,6 +28,8 @@ impl Topic {
     /// With a log, the call works offline, and the write is as durable as a message of [`Topic::broadcast`]. Without a log, the first
     /// write waits until the node has caught up, as [`Topic::values`] does, and fails with `TIMEOUT` if nobody is there after 30 s.
     ///
+    /// This node's writes take effect on it in the order in which their futures were first polled, whatever their keys.
+    ///
     /// Fails with `REFUSED` if the table would grow beyond `values.size`, and on a topic of protocol version 1 with `INVALID_ARGUMENT`.
     pub async fn set(&self, key: &str, content: impl Into<Bytes>) -> Result<()> {
         self.set_with(key, content, SetOptions::default()).await
@@ -34,7 +37,7 @@ impl Topic {
 
     /// [`Topic::set`] with a time limit, or with a wait for keepers. If that wait times out, the write has happened all the same.
     pub async fn set_with(&self, key: &str, content: impl Into<Bytes>, options: SetOptions) -> Result<()> {
-        Box::pin(self.write_value("set", key, Some(content.into()), options, ())).await
+        self.begin_write(key.to_owned(), Some(content.into()), options).await
     }
 
     /// Deletes a key's value on every member. It is a write like [`Topic::set`], and the key keeps its place in `values.size`.
@@ -44,20 +47,19 @@ impl Topic {
 
     /// [`Topic::delete`] with a time limit, or with a wait for keepers.
     pub async fn delete_with(&self, key: &str, options: SetOptions) -> Result<()> {
-        Box::pin(self.write_value("delete", key, None, options, ())).await
+        self.begin_write(key.to_owned(), None, options).await
     }
 
-    /// Not for programs: sets a value, or without a content deletes it. `turn` is dropped after the write, before the wait for keepers.
+    /// Not for programs: sets a value, or without a content deletes it. The write takes its place now, whenever it is first polled.
     #[doc(hidden)]
-    pub async fn write_in_turn(
+    pub fn write_in_order(
         &self,
-        key: &str,
+        key: String,
         content: Option<Vec<u8>>,
-        options: SetOptions,
-        turn: impl Sized,
-    ) -> Result<()> {
-        let what = if content.is_some() { "set" } else { "delete" };
-        Box::pin(self.write_value(what, key, content.map(Bytes::from), options, turn)).await
+        stores: Option<usize>,
+        limit: Duration,
+    ) -> impl Future<Output = Result<()>> + use<> {
+        self.begin_write(key, content.map(Bytes::from), SetOptions { stores, timeout: limit })
     }
 
     /// The value that this node has for a key now. It asks no other member.
@@ -98,14 +100,19 @@ impl Topic {
         Ok(values.watch(filter, self.inner.clone()))
     }
 
-    async fn write_value(
+    fn begin_write(
         &self,
-        what: &'static str,
-        key: &str,
+        key: String,
         content: Option<Bytes>,
         options: SetOptions,
-        turn: impl Sized,
-    ) -> Result<()> {
+    ) -> impl Future<Output = Result<()>> + use<> {
+        let topic = self.clone();
+        let place = self.inner.send_order.writes.take_place();
+        async move { Box::pin(topic.write_value(&key, content, options, place)).await }
+    }
+
+    async fn write_value(&self, key: &str, content: Option<Bytes>, options: SetOptions, place: Place) -> Result<()> {
+        let what = if content.is_some() { "set" } else { "delete" };
         let (SetOptions { stores, timeout: limit }, began) = (options, Instant::now());
         check_key(key)?;
         if let Some(size) = content.as_ref().map(Bytes::len).filter(|size| *size > Value::MAX_CONTENT) {
@@ -116,22 +123,30 @@ impl Topic {
         }
         let values = self.open_values()?;
         let prepare = async {
-            self.resumed().await?;
-            if let Some(access) = self.own_access() {
-                access.ensure_writer(limit / 2).await?;
+            // Ahead of the write's turn, so that the lookups of many writes share their round trips.
+            self.until_writable(limit).await?;
+            values.look_up(key, place.turn()).await?;
+            place.turn().await;
+
+            // Meanwhile, the node may have been suspended, closed or removed.
+            self.until_writable(limit).await?;
+            match self.own_log() {
+                Some(log) => log.wait_for_capacity().await,
+                None => Ok(()),
             }
-            values.prepare(key).await
         };
         timeout(limit, self.while_open(prepare)).await.unwrap_or_else(|_| {
             let why = match self.own_log() {
                 _ if self.context().mode.is_suspended() => "nothing was written, since the node is suspended",
+                _ if !place.is_first() => "nothing was written, since an earlier write was still waiting",
                 Some(_) => "nothing was written, since the disk is slow",
                 None => "nothing was written: without a log, the first write has to catch up with another member",
             };
             Err(Error::ValueTimeout { what, after: limit, is_written: false, why })
         })?;
         let write = values.write(key, content.as_deref())?;
-        drop(turn);
+        // The wait for keepers holds up no other call, since they may be away for long.
+        drop(place);
         let Some(stores) = stores else { return Ok(()) };
         let confirm = async {
             values.confirm(write, stores).await;
@@ -144,6 +159,17 @@ impl Topic {
             "this node has the write and goes on spreading it, but too few members have confirmed it"
         };
         confirmed.unwrap_or(Err(Error::ValueTimeout { what, after: limit, is_written: true, why }))
+    }
+
+    async fn until_writable(&self, limit: Duration) -> Result<()> {
+        self.resumed().await?;
+        if let Some(access) = self.own_access() {
+            access.ensure_writer(limit / 2).await?;
+        }
+        if self.inner.parts.token.is_cancelled() {
+            return Err(Error::Closed("the topic"));
+        }
+        Ok(())
     }
 
     fn open_values(&self) -> Result<&Arc<Values>> {

@@ -59,6 +59,10 @@ impl Replica {
         [Subject::Messages, Subject::Values].into_iter().any(|subject| self.links.has_keeper_answered(subject, since))
     }
 
+    pub(crate) fn has_lost_keeper(&self, since: Stamp) -> bool {
+        self.links.has_lost_keeper(Subject::Messages, since)
+    }
+
     /// Whether a keeper has stored the newest message of the present session. `None` if there is none.
     pub(crate) fn is_newest_stored(&self) -> Option<bool> {
         let end = ledger::published_end(&self.index, &self.index.own);

@@ -1,5 +1,6 @@
 //! What dtt says about messages is true: confirmed, caught up, missed.
 
+mod begun;
 mod confirm;
 mod history;
 mod latency;

@@ -1,0 +1,178 @@
+//! The broadcasts and writes that a program has begun, and that have not taken effect on this node yet.
+//!
+//! Calls that have to wait become tasks, which run in any order. These queues keep the order of the calls, and tell `sync`, `flush` and
+//! `backup` what to wait for.
+
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard},
+    task::{Poll, Waker},
+    time::Duration,
+};
+
+use tokio::sync::Notify;
+
+use crate::base::{
+    error::{Error, Result},
+    sync::Unpoisoned,
+    time::{Instant, timeout},
+};
+
+#[derive(Debug, Default)]
+pub(super) struct SendOrder {
+    pub(super) broadcasts: Arc<CallQueue>,
+    pub(super) writes: Arc<CallQueue>,
+}
+
+impl SendOrder {
+    /// Completes when the calls that are in the queues now have left them. It holds up no later call.
+    pub(super) fn barrier(&self) -> impl Future<Output = ()> {
+        let next_broadcast = self.broadcasts.lock().next_number;
+        let next_write = self.writes.lock().next_number;
+
+        async move {
+            self.broadcasts.until_none_before(next_broadcast).await;
+            self.writes.until_none_before(next_write).await;
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct CallQueue {
+    state: Mutex<State>,
+    /// For barriers. A call has its own waker, so that a step of a long queue wakes only one task.
+    advanced: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    next_number: u64,
+    /// A call has a waker if it waits for its turn.
+    calls: BTreeMap<u64, Option<Waker>>,
+    stall: Option<Stall>,
+}
+
+impl State {
+    fn has_call_before(&self, number: u64) -> bool {
+        self.calls.first_key_value().is_some_and(|(first, _)| *first < number)
+    }
+}
+
+impl CallQueue {
+    pub(super) fn take_place(self: &Arc<Self>) -> Place {
+        let mut state = self.lock();
+        let number = state.next_number;
+        state.next_number += 1;
+        state.calls.insert(number, None);
+
+        Place { queue: self.clone(), number }
+    }
+
+    /// Takes the next place now. The returned future runs `send` once all earlier calls have completed or were dropped.
+    ///
+    /// Behind a call that has timed out, the wait in the queue counts toward the timeout. Otherwise the timeouts would add up.
+    pub(super) fn enqueue<T, F: Future<Output = Result<T>>>(
+        self: &Arc<Self>,
+        send: F,
+    ) -> impl Future<Output = F::Output> + use<T, F> {
+        let place = self.take_place();
+        let began = Instant::now();
+
+        async move {
+            place.turn().await;
+
+            let stall = place.queue.lock().stall;
+            let result = match stall {
+                Some(stall) if stall.at > began => stall.limit_since(began, send).await,
+                _ => send.await,
+            };
+
+            place.queue.lock().stall = match result {
+                Err(Error::Timeout { what, after }) => Some(Stall { at: Instant::now(), what, limit: after }),
+                _ => None,
+            };
+            result
+        }
+    }
+
+    async fn until_none_before(&self, number: u64) {
+        loop {
+            let advanced = self.advanced.notified();
+            if !self.lock().has_call_before(number) {
+                return;
+            }
+            advanced.await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unpoisoned()
+    }
+}
+
+/// A call's place in a queue, until it is dropped.
+#[derive(Debug)]
+pub(super) struct Place {
+    queue: Arc<CallQueue>,
+    number: u64,
+}
+
+impl Place {
+    pub(super) fn is_first(&self) -> bool {
+        !self.queue.lock().has_call_before(self.number)
+    }
+
+    /// Waits until all earlier calls have left the queue.
+    pub(super) fn turn(&self) -> impl Future<Output = ()> {
+        poll_fn(|cx| {
+            let mut state = self.queue.lock();
+            if !state.has_call_before(self.number) {
+                return Poll::Ready(());
+            }
+
+            state.calls.insert(self.number, Some(cx.waker().clone()));
+            Poll::Pending
+        })
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut state = self.queue.lock();
+        state.calls.remove(&self.number);
+        if state.has_call_before(self.number) {
+            return;
+        }
+
+        let next = state.calls.values_mut().next().and_then(Option::take);
+        drop(state);
+
+        if let Some(next) = next {
+            next.wake();
+        }
+        self.queue.advanced.notify_waiters();
+    }
+}
+
+/// The last call has timed out.
+#[derive(Debug, Clone, Copy)]
+struct Stall {
+    at: Instant,
+    what: &'static str,
+    limit: Duration,
+}
+
+impl Stall {
+    /// Gives a call what is left of the timeout. The box keeps the timer off the stack of all other calls.
+    fn limit_since<T, F: Future<Output = Result<T>>>(
+        self,
+        began: Instant,
+        send: F,
+    ) -> Pin<Box<impl Future<Output = F::Output>>> {
+        let rest = self.limit.saturating_sub(began.elapsed());
+        let timed_out = Error::Timeout { what: self.what, after: self.limit };
+        Box::pin(async move { timeout(rest, send).await.unwrap_or(Err(timed_out)) })
+    }
+}
