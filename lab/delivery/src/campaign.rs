@@ -13,7 +13,7 @@ use std::{
 
 use dtt_core::simulation::RARE_PATHS;
 
-use crate::{faulty, program::ACCESS_PATHS, scenario::Feature, trace::Harm};
+use crate::{faulty, program::ACCESS_PATHS, scenario::Feature, trace::Harm, world::pages::PAGE_FAULTS};
 
 /// Begins a line of a seed's output that goes on with a count and the name of a path.
 pub(crate) const REACHED: &str = "reached ";
@@ -79,6 +79,7 @@ impl Coverage {
                 .iter()
                 .chain(&faulty::LIES)
                 .chain(&Harm::NAMES)
+                .chain(&PAGE_FAULTS)
                 .chain(&ACCESS_PATHS)
                 .map(|path| (path.to_string(), 0))
                 .collect(),
@@ -120,6 +121,7 @@ mod tests {
             .iter()
             .chain(&faulty::LIES)
             .chain(&Harm::NAMES)
+            .chain(&PAGE_FAULTS)
             .chain(&ACCESS_PATHS)
             .for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
         assert_eq!(coverage.unreached(COVERING), RARE_PATHS[..1]);

@@ -21,6 +21,8 @@ use crate::{
 
 pub(crate) type Contents = Rc<BTreeSet<MessageId>>;
 pub(crate) type Table = Rc<Snapshot>;
+/// Asks for a message or a value.
+pub(crate) type Has<'a> = &'a dyn Fn(&Contents, &Table) -> bool;
 /// The paths by which a member has opened its log, each with the time from which it has.
 pub(crate) type LogPaths = Vec<(Duration, PathBuf)>;
 
@@ -31,18 +33,20 @@ pub(crate) trait Audit {
     fn values(&self, member: usize, at: Duration) -> Table;
     /// The file that `backup` has written, without any other file.
     fn backup(&self, member: usize, at: Duration) -> Contents;
-    /// Whether a file was flushed after the start of this time, and by its end.
-    fn has_flushed(&self, member: usize, time: Range<Duration>) -> bool;
-    /// Whether the log had a message after any such flush. The search begins near `likely`.
+    /// Whether the log would have had something after a flush in this time, had nothing damaged its files `since` then.
+    fn had_but_for_damage(&self, member: usize, since: Duration, time: Range<Duration>, has: Has<'_>) -> bool;
+    /// Whether the log had a message after a flush in this time. The search begins near `likely`.
     fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, likely: Duration) -> bool;
 }
+
+/// A member, a version of its disk, and the time from which damage is left out.
+type View = (usize, usize, Option<Duration>);
 
 pub(crate) struct Disks {
     machines: Vec<(Arc<Mutex<Disk>>, LogPaths)>,
     ticket: Ticket,
     start: Instant,
-    /// By member and version of its disk.
-    logs: RefCell<BTreeMap<(usize, usize), (Contents, Table)>>,
+    logs: RefCell<BTreeMap<View, (Contents, Table)>>,
 }
 
 impl Disks {
@@ -62,7 +66,7 @@ impl Disks {
 
     fn durable(&self, member: usize, at: Duration) -> (Contents, Table) {
         let version = lock(&self.machines[member].0).version(self.start + at);
-        self.read_version(member, at, version)
+        self.read_version(member, at, version, None)
     }
 
     /// The time and the resulting version of each flush.
@@ -72,11 +76,20 @@ impl Disks {
         flushes.filter(|(at, _)| time.start < *at && *at <= time.end).collect()
     }
 
-    fn read_version(&self, member: usize, at: Duration, version: usize) -> (Contents, Table) {
+    fn read_version(
+        &self,
+        member: usize,
+        at: Duration,
+        version: usize,
+        undamaged_since: Option<Duration>,
+    ) -> (Contents, Table) {
         let (disk, paths) = &self.machines[member];
         let (_, path) = paths.iter().rfind(|(since, _)| *since <= at).expect("the first path is there from the start");
-        let read = || self.read(lock(disk).durable(version), path);
-        self.logs.borrow_mut().entry((member, version)).or_insert_with(read).clone()
+        let read = || match undamaged_since {
+            Some(since) => self.read(lock(disk).undamaged(version, self.start + since), path),
+            None => self.read(lock(disk).durable(version), path),
+        };
+        self.logs.borrow_mut().entry((member, version, undamaged_since)).or_insert_with(read).clone()
     }
 }
 
@@ -89,16 +102,19 @@ impl Audit for Disks {
         self.durable(member, at).1
     }
 
-    fn has_flushed(&self, member: usize, time: Range<Duration>) -> bool {
-        !self.flushes(member, time).is_empty()
+    fn had_but_for_damage(&self, member: usize, since: Duration, time: Range<Duration>, has: Has<'_>) -> bool {
+        self.flushes(member, time).into_iter().rev().any(|(at, version)| {
+            let (messages, values) = self.read_version(member, at, version, Some(since));
+            has(&messages, &values)
+        })
     }
 
     fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, likely: Duration) -> bool {
         let mut flushes = self.flushes(member, time);
         // Reading a disk is slow, so the versions that were read already come first.
-        let is_unread = |version: usize| !self.logs.borrow().contains_key(&(member, version));
+        let is_unread = |version: usize| !self.logs.borrow().contains_key(&(member, version, None));
         flushes.sort_by_cached_key(|(at, version)| (is_unread(*version), *at < likely, at.abs_diff(likely)));
-        flushes.into_iter().any(|(at, version)| self.read_version(member, at, version).0.contains(id))
+        flushes.into_iter().any(|(at, version)| self.read_version(member, at, version, None).0.contains(id))
     }
 
     fn backup(&self, member: usize, at: Duration) -> Contents {

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use dtt_core::pages::{Commit, Walk};
+use dtt_core::pages::{Commit, Walk, first_key};
 use libfuzzer_sys::fuzz_target;
 use twox_hash::XxHash3_128;
 
@@ -25,6 +25,7 @@ fn header() -> Vec<u8> {
 
 fuzz_target!(|bytes: &[u8]| {
     Commit::read(bytes).unwrap();
+    assert!(first_key(bytes).is_none_or(|key| key.len() < bytes.len()));
     let mut file = header();
     for head in bytes.chunks(PAGE_HEAD) {
         file.extend_from_slice(head);

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import glob
 import os
 import shutil
 from pathlib import Path
+from typing import BinaryIO
 
 from dtt.cli import _files, _system
 from dtt.cli._control import client, wire
 from dtt.cli._control.record import Subject
+
+_PAGE = 4096
+_READ_ATTEMPTS = 5
 
 
 class _InUse(OSError):
@@ -44,7 +49,7 @@ def copy(log: Path, target: Path) -> None:
         with _system.open_unless_in_use(log) as source:
             try:
                 with target.open("wb") as file:
-                    shutil.copyfileobj(source, file)
+                    _copy_readable(source, file)
                 # Earlier releases kept the access list beside the path that they were given, which may be a link.
                 real = Path(os.path.realpath(log))
                 for path, ending in (real, "-wal"), (real, "-access-"), (log, "-access-"):
@@ -56,3 +61,28 @@ def copy(log: Path, target: Path) -> None:
         raise _InUse(f"the log {_files.shown(log)}: another process uses it") from None
     except OSError as error:
         raise OSError(f"the log {_files.shown(log)}: {error.strerror or error}") from None
+
+
+def _copy_readable(source: BinaryIO, target: BinaryIO) -> None:
+    """An unreadable page becomes zeros, so that the engine finds the same damage in the copy as in the log."""
+    try:
+        return shutil.copyfileobj(source, target)
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+
+    target.seek(0)
+    for offset in range(0, os.fstat(source.fileno()).st_size, _PAGE):
+        target.write(_read_page(source.fileno(), offset))
+
+
+def _read_page(descriptor: int, offset: int) -> bytes:
+    for _ in range(_READ_ATTEMPTS):
+        try:
+            os.lseek(descriptor, offset, os.SEEK_SET)
+            return os.read(descriptor, _PAGE)
+        except OSError as error:
+            # Without its header, the copy would be no log.
+            if error.errno != errno.EIO or offset == 0:
+                raise
+    return bytes(_PAGE)

@@ -32,6 +32,20 @@ impl<'a> Copier<'a> {
         Self { target, batch: Vec::new(), bytes: 0 }
     }
 
+    /// Deletes what an attempt has copied before it met damage.
+    pub(crate) fn clear(&self) -> Result<()> {
+        let writing = self.target.begin_write()?;
+        let tables = Vec::from_iter(writing.list_tables()?);
+        if tables.is_empty() {
+            return Ok(writing.abort()?);
+        }
+
+        for table in tables {
+            writing.delete_table(table)?;
+        }
+        Ok(writing.commit()?)
+    }
+
     pub(crate) fn insert(&mut self, table: &str, key: &[u8], value: &[u8], on_conflict: OnConflict) -> Result<()> {
         self.batch.push(Row { table: table.to_owned(), key: key.to_vec(), value: value.to_vec(), on_conflict });
         self.bytes += size_of::<Row>() + key.len() + value.len();

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     database_file::{self, DatabaseFile},
     disk::{self, Identity},
-    error::{Result, StoreError},
+    error::{Result, StoreError, catch_corruption},
     migration,
     redo::{self, Recovered},
     salvage::{Salvage, journal_path, redo_path},
@@ -90,22 +90,28 @@ impl Origin {
 
 /// Opens a database without its side files. It is made if there is none.
 pub(crate) fn open_alone(path: &Path) -> Result<(platform::OnDisk<redb::Database>, Arc<DatabaseFile>)> {
-    let mut file = None;
-    let db = platform::on_disk(|| {
-        let (db, opened) = database_file::open(redb::Database::builder().set_cache_size(CACHE_BYTES), path)?;
-        file = Some(opened);
-        Ok::<_, StoreError>(db)
-    })?;
-    Ok((db, file.ok_or_else(StoreError::closed)?))
+    let file = DatabaseFile::lock(path)?;
+    Ok((open_redb(&file)?, file))
+}
+
+fn open_redb(file: &Arc<DatabaseFile>) -> Result<platform::OnDisk<redb::Database>> {
+    platform::on_disk(|| database_file::open(redb::Database::builder().set_cache_size(CACHE_BYTES), file))
 }
 
 impl Database {
     /// Opens a database, and recovers what its side files have. `given` is the path that the program has named.
-    pub(crate) fn open(path: &Path, given: &Path) -> Result<Self> {
-        let (db, file) = open_alone(path)?;
-        let this = Self { db, file, commits: Mutex::default() };
-        let format = this.read_format()?;
-        *this.commits.lock().unpoisoned() = this.recover(&format, given)?;
+    pub(crate) fn open(file: Arc<DatabaseFile>, given: &Path) -> Result<Self> {
+        let this = Self { db: open_redb(&file)?, file, commits: Mutex::default() };
+        match catch_corruption(|| this.recover(&this.read_format()?, given)) {
+            Ok(commits) => *this.commits.lock().unpoisoned() = commits,
+            Err(error) => {
+                // Dropping the database would commit.
+                if error == StoreError::Damaged {
+                    this.file.mark_damaged();
+                }
+                return Err(error);
+            }
+        }
         Ok(this)
     }
 
@@ -349,6 +355,9 @@ impl Database {
         writing.set_quick_repair(true);
         writing.set_durability(durability)?;
         let value = work(&writing)?;
+        if matches!(durability, Durability::Immediate) {
+            schema::copy_file_rows(&writing)?;
+        }
         writing.commit()?;
         Ok(value)
     }

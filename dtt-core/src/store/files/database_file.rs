@@ -1,8 +1,8 @@
 //! The database's file, as redb sees it. It takes no write once it was found damaged, deleted, moved or overwritten.
 
 use std::{
+    collections::BTreeSet,
     io,
-    ops::Bound,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, OnceLock,
@@ -13,20 +13,20 @@ use std::{
 use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend, StorageError};
 
 use super::{
-    disk::{self, Identity},
+    disk::{self, Identity, Locked},
     error::StoreError,
-    open_file::forward_locks,
+    integrity::Integrity,
+    sectors,
 };
-use crate::{
-    base::sync::Unpoisoned,
-    store::formats::pages::{self, PAGE_SIZE},
-};
+use crate::{base::sync::Unpoisoned, store::formats::pages::PAGE_SIZE};
 
 /// The bytes of redb's magic number, and of its whole header. Each durable commit changes the header.
 const MAGIC: usize = 9;
 const HEADER: usize = 320;
 /// An upper bound on the size of a new database.
 const MAX_UNFINISHED: u64 = 4 << 20;
+/// If so many pages fail, the disk does, and not a sector.
+const SAMPLED_PAGES: u64 = 16;
 
 #[derive(Debug)]
 pub(crate) struct DatabaseFile {
@@ -34,7 +34,11 @@ pub(crate) struct DatabaseFile {
     pub(crate) path: PathBuf,
     /// Unset while the file is empty, since FAT and exFAT give it another inode at the first write.
     identity: OnceLock<Option<Identity>>,
-    pub(super) backend: Box<dyn StorageBackend>,
+    /// The lock outlasts redb's handle, so no other process gets in while the file is reopened or rebuilt.
+    locked: Arc<Locked>,
+    pub(super) integrity: Mutex<Integrity>,
+    /// The offsets of the pages that were read as zeros.
+    unreadable: Mutex<BTreeSet<u64>>,
     header: Mutex<Header>,
     is_damaged: AtomicBool,
 }
@@ -47,37 +51,30 @@ enum Header {
     Replaced,
 }
 
-/// Opens a database, which is made if there is none.
-pub(crate) fn open(builder: &Builder, path: &Path) -> Result<(Database, Arc<DatabaseFile>), StoreError> {
-    let (database, file) = match open_locked(builder, path) {
+/// Opens a database, which is made if the file is empty.
+pub(super) fn open(builder: &Builder, file: &Arc<DatabaseFile>) -> Result<Database, StoreError> {
+    let open = || builder.create_with_backend(Backend { file: file.clone() });
+    let database = match open() {
         Err(DatabaseError::Storage(StorageError::Io(error)))
             if error.kind() == io::ErrorKind::InvalidData
-                && discard_unfinished(path)
+                && discard_unfinished(file.backend())
                     .inspect_err(
                         |error| tracing::debug!(target: "dtt::topic", %error, "cannot reset an unfinished log"),
                     )
                     .unwrap_or(false) =>
         {
-            open_locked(builder, path)
+            open()
         }
         opened => opened,
     }?;
-    // Only now does no other process write the header.
+    file.note_identity()?;
     file.verify()?;
-    Ok((database, file))
-}
-
-fn open_locked(builder: &Builder, path: &Path) -> Result<(Database, Arc<DatabaseFile>), DatabaseError> {
-    let file = Arc::new(DatabaseFile::open(path)?);
-    let database = builder.create_with_backend(Backend { file: file.clone() })?;
-    file.note_identity().map_err(StorageError::Io)?;
-    Ok((database, file))
+    Ok(database)
 }
 
 /// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file permanently. Empties such a
 /// file, which has nothing but a header.
-fn discard_unfinished(path: &Path) -> io::Result<bool> {
-    let file = disk::open(path)?;
+fn discard_unfinished(file: &dyn StorageBackend) -> io::Result<bool> {
     let Some(length) = Some(file.len()?).filter(|length| *length <= MAX_UNFINISHED) else { return Ok(false) };
     let mut bytes = vec![0; length as usize];
     file.read(0, &mut bytes)?;
@@ -90,14 +87,69 @@ fn discard_unfinished(path: &Path) -> io::Result<bool> {
 }
 
 impl DatabaseFile {
-    pub(super) fn open(path: &Path) -> Result<Self, DatabaseError> {
-        let backend =
-            disk::open_unless_in_use(path).map_err(StorageError::Io)?.ok_or(DatabaseError::DatabaseAlreadyOpen)?;
+    /// The file is made if there is none.
+    pub(super) fn lock(path: &Path) -> Result<Arc<Self>, DatabaseError> {
+        let locked = disk::lock(path).map_err(StorageError::Io)?.ok_or(DatabaseError::DatabaseAlreadyOpen)?;
         let path = disk::canonical(path).map_err(StorageError::Io)?;
-        let file =
-            Self { path, identity: OnceLock::new(), backend, header: Header::Unknown.into(), is_damaged: false.into() };
+
+        let file = Self::new(path, OnceLock::new(), locked.into());
         file.note_identity().map_err(StorageError::Io)?;
         Ok(file)
+    }
+
+    fn new(path: PathBuf, identity: OnceLock<Option<Identity>>, locked: Arc<Locked>) -> Arc<Self> {
+        Arc::new(Self {
+            path,
+            identity,
+            locked,
+            integrity: Mutex::default(),
+            unreadable: Mutex::default(),
+            header: Header::Unknown.into(),
+            is_damaged: false.into(),
+        })
+    }
+
+    /// The same file under the same lock, with nothing known of its content.
+    pub(super) fn reopened(&self) -> Arc<Self> {
+        Self::new(self.path.clone(), self.identity.clone(), self.locked.clone())
+    }
+
+    /// The same after a rename, which may change a file's identity on FAT.
+    pub(super) fn renamed(&self, path: &Path) -> Arc<Self> {
+        let identity = disk::identity(path).unwrap_or(self.identity());
+        Self::new(path.to_owned(), identity.into(), self.locked.clone())
+    }
+
+    fn backend(&self) -> &dyn StorageBackend {
+        &*self.locked.0
+    }
+
+    /// Reads a range within the file. Returns false if a page of it keeps failing while others do not. That page reads as zeros.
+    pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
+        let unreadable = sectors::read(self.backend(), offset, out)?;
+        if unreadable.is_empty() {
+            return Ok(true);
+        }
+
+        if !self.reads_other_pages()? {
+            return Err(io::Error::other("no page of it can be read"));
+        }
+
+        self.unreadable.lock().unpoisoned().extend(unreadable);
+        Ok(false)
+    }
+
+    /// Tries pages all over the file. The header proves nothing, since it is always in the system's cache.
+    fn reads_other_pages(&self) -> io::Result<bool> {
+        let pages = self.len()? / PAGE_SIZE;
+        let mut samples = (1..pages).step_by((pages / SAMPLED_PAGES).max(1) as usize);
+        Ok(samples.any(|page| self.backend().read(page * PAGE_SIZE, &mut [0]).is_ok()))
+    }
+
+    /// Whether a page that was read as zeros can be read now.
+    pub(super) fn had_passing_error(&self) -> bool {
+        let mut page = vec![0; PAGE_SIZE as usize];
+        self.unreadable.lock().unpoisoned().iter().any(|offset| self.backend().read(*offset, &mut page).is_ok())
     }
 
     /// From now on the files stay as after a kill, so that no commit spreads the damage.
@@ -114,11 +166,11 @@ impl DatabaseFile {
     }
 
     pub(crate) fn len(&self) -> io::Result<u64> {
-        Ok(self.backend.len()?)
+        Ok(self.backend().len()?)
     }
 
     fn note_identity(&self) -> io::Result<()> {
-        if self.identity.get().is_none() && self.backend.len()? > 0 {
+        if self.identity.get().is_none() && self.backend().len()? > 0 {
             let identity = disk::identity(&self.path)?;
             self.identity.get_or_init(|| identity);
         }
@@ -153,9 +205,9 @@ impl DatabaseFile {
     /// Empty if the file is shorter.
     fn read_header(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; HEADER];
-        match self.backend.read(0, &mut bytes) {
+        match self.backend().read(0, &mut bytes) {
             Ok(()) => Ok(bytes),
-            Err(_) if self.backend.len()? < HEADER as u64 => Ok(Vec::new()),
+            Err(_) if self.backend().len()? < HEADER as u64 => Ok(Vec::new()),
             Err(error) => Err(error.into()),
         }
     }
@@ -175,6 +227,7 @@ impl DatabaseFile {
     }
 }
 
+/// It offers redb no locks, since the file is locked already.
 #[derive(Debug)]
 struct Backend {
     file: Arc<DatabaseFile>,
@@ -182,19 +235,18 @@ struct Backend {
 
 impl StorageBackend for Backend {
     fn len(&self) -> Result<u64, BackendError> {
-        self.file.backend.len()
+        self.file.backend().len()
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        let read = self.file.backend.read(offset, out);
-        let is_intact = match read {
-            _ if offset < PAGE_SIZE => true,
-            Ok(()) => pages::is_page(out),
+        let is_read = match self.file.backend().read(offset, out) {
+            read if offset < PAGE_SIZE => return read,
+            Ok(()) => true,
             // A damaged page number may lead beyond the end.
-            Err(_) => offset.saturating_add(out.len() as u64) <= self.len()?,
+            Err(_) => offset.saturating_add(out.len() as u64) <= self.len()? && self.file.read(offset, out)?,
         };
-        if is_intact {
-            return read;
+        if is_read && self.file.integrity.lock().unpoisoned().accepts(offset, out) {
+            return Ok(());
         }
         // While redb opens a file, it verifies the pages of an unfinished commit itself.
         if matches!(*self.file.header.lock().unpoisoned(), Header::Unknown) {
@@ -209,20 +261,16 @@ impl StorageBackend for Backend {
     }
 
     fn set_len(&self, length: u64) -> Result<(), BackendError> {
-        self.file.change(length, || self.file.backend.set_len(length))
+        self.file.change(length, || self.file.backend().set_len(length))
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        self.file.backend.sync_data()
+        self.file.backend().sync_data()
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        self.file.change(offset, || self.file.backend.write(offset, bytes))
+        self.file.change(offset, || self.file.backend().write(offset, bytes))?;
+        self.file.integrity.lock().unpoisoned().note_content(offset, bytes);
+        Ok(())
     }
-
-    fn close(&self) -> Result<(), BackendError> {
-        self.file.backend.close()
-    }
-
-    forward_locks!(file.backend);
 }

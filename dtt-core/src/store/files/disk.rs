@@ -7,9 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
-use super::open_file::OpenFile;
+use super::{open_file::OpenFile, sectors};
 use crate::base::files;
 #[cfg(feature = "simulation")]
 use crate::base::task::simulated;
@@ -17,8 +17,34 @@ use crate::base::task::simulated;
 /// Tells a file from another one that takes its name.
 pub(crate) type Identity = u128;
 
+/// A database's file, which no other process can open until this is dropped.
+#[derive(Debug)]
+pub(super) struct Locked(pub(super) Box<dyn StorageBackend>);
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        // A child process may share the descriptor. If unlocking fails, the lock ends with the last one.
+        let _ = self.0.close();
+    }
+}
+
 /// Opens a database's file, which is made if there is none. `None` if another process has it.
-pub(crate) fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
+pub(super) fn lock(path: &Path) -> io::Result<Option<Locked>> {
+    let before = identity(path)?;
+    let Some(file) = open_unless_in_use(path)? else { return Ok(None) };
+
+    let locked = match file.try_lock_range(Bound::Unbounded, Bound::Unbounded) {
+        Ok(true) | Err(BackendError::Unsupported) => Locked(file),
+        Ok(false) => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+
+    // The holder may have put a rebuilt file in its place meanwhile, and unlocked only the original.
+    let is_in_place = before.is_none() || before == identity(path)?;
+    Ok(is_in_place.then_some(locked))
+}
+
+fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
         return Ok(Some(Box::new(OpenFile::simulated(host, path)?)));
@@ -27,7 +53,7 @@ pub(crate) fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn Stora
     if !files::try_lock(&file)? {
         return Ok(None);
     }
-    // redb takes a lock of its own where the standard library has locks. Elsewhere unlocking fails, and this lock stays in its place.
+    // The lock of a range follows where the standard library has locks. Elsewhere unlocking fails, and this lock stays in its place.
     let _ = file.unlock();
     // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
     #[cfg(unix)]
@@ -48,10 +74,7 @@ pub(crate) fn open_existing(path: &Path) -> io::Result<OpenFile> {
 
 /// Whether another process has an existing database open.
 pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
-    let Some(file) = open_unless_in_use(path)? else { return Ok(true) };
-    let is_locked = matches!(file.try_lock_range(Bound::Unbounded, Bound::Unbounded), Ok(false));
-    file.close()?;
-    Ok(is_locked)
+    Ok(lock(path)?.is_none())
 }
 
 /// `None` if there is no such file.
@@ -91,8 +114,23 @@ pub(crate) fn canonical(path: &Path) -> io::Result<PathBuf> {
     fs::canonicalize(path).or_else(|_| std::path::absolute(path))
 }
 
-/// A whole file. `None` if there is none.
+/// A whole file. `None` if there is none. One with an unreadable sector has zeros there, and in place of its first byte: zeros at the end
+/// alone would pass for an interrupted write.
 pub(crate) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    let error = match read_at_once(path) {
+        Ok(bytes) => return Ok(bytes),
+        Err(error) => error,
+    };
+
+    let file = open_existing(path).or(Err(error))?;
+    let mut bytes = vec![0; file.len()? as usize];
+    if !sectors::read(&file, 0, &mut bytes)?.is_empty() {
+        bytes[0] = 0;
+    }
+    Ok(Some(bytes))
+}
+
+fn read_at_once(path: &Path) -> io::Result<Option<Vec<u8>>> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
         let read = |_| {
@@ -214,6 +252,33 @@ pub(crate) fn restrict(path: &Path) {
     }
     #[cfg(not(unix))]
     let _ = path;
+}
+
+/// Makes an empty file with the owner, group and mode of another. Returns the first reason why one of these could not be set.
+#[cfg(unix)]
+pub(super) fn create_like(original: &Path, path: &Path) -> io::Result<Option<io::Error>> {
+    use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return Ok(None);
+    }
+
+    let wanted = fs::metadata(original)?;
+    // Only a new file is given away, and none that a link of this name leads to.
+    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+    let made = file.metadata()?;
+
+    let group = if made.gid() == wanted.gid() { Ok(()) } else { fchown(&file, None, Some(wanted.gid())) };
+    let mode = if made.mode() == wanted.mode() { Ok(()) } else { file.set_permissions(wanted.permissions()) };
+    let owner = if made.uid() == wanted.uid() { Ok(()) } else { fchown(&file, Some(wanted.uid()), None) };
+    Ok(owner.and(group).and(mode).err())
+}
+
+/// A new file inherits the permissions of its folder.
+#[cfg(not(unix))]
+pub(super) fn create_like(_: &Path, _: &Path) -> io::Result<Option<io::Error>> {
+    Ok(None)
 }
 
 fn create(path: &Path) -> io::Result<File> {

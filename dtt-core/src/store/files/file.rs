@@ -13,6 +13,7 @@ use std::{
 use tokio::sync::Notify;
 
 use super::{
+    database_file::DatabaseFile,
     disk::{self, Identity},
     error::{Result, StoreError, catch_corruption},
     rebuilding, salvage,
@@ -61,8 +62,8 @@ struct Shared {
 #[derive(Debug)]
 enum Slot {
     Open(Box<Tables>),
-    /// After a failed write, redb does nothing until it is opened again. The file then has to have this much.
-    Failed(Head),
+    /// After a failed write, redb does nothing until it is opened again. The file stays locked, and then has to have this much.
+    Failed(Arc<DatabaseFile>, Head),
     /// Its path belongs to another file now, or to none, so nothing is opened, written or deleted there.
     Replaced,
     Closed,
@@ -95,7 +96,7 @@ impl Slot {
         match self {
             Self::Open(tables) => Ok(tables),
             Self::Replaced => Err(REPLACED),
-            Self::Failed(_) | Self::Closed => Err(StoreError::closed()),
+            Self::Failed(..) | Self::Closed => Err(StoreError::closed()),
         }
     }
 
@@ -157,9 +158,10 @@ impl Shared {
 
     /// Opens the tables of a slot that has failed.
     fn reopen(&self, slot: &mut Slot) -> Result<()> {
-        if let Slot::Failed(head) = *slot {
-            let is_there = disk::identity(&self.path)? == *self.identity.lock().unpoisoned();
-            let tables = is_there.then(|| self.following_file(|| Tables::open(&self.path, &self.given))).transpose()?;
+        if let Slot::Failed(file, head) = slot {
+            let is_there = disk::identity(&self.path)? == file.identity();
+            let open = || Tables::open_locked(file, &self.given, |file| self.rebuild_when_due(file));
+            let tables = is_there.then(open).transpose()?;
             // The topics' indexes list what was committed up to `head`.
             let tables = tables.filter(|tables| tables.database.head().number >= head.number);
             *slot = tables.map_or(Slot::Replaced, |tables| Slot::Open(tables.into()));
@@ -167,34 +169,33 @@ impl Shared {
         slot.tables().map(drop)
     }
 
-    /// Does work that may put a rebuilt file in place, even if it fails afterward.
-    fn following_file<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
-        let result = work();
-        if let identity @ Some(_) = disk::identity(&self.path)?
-            && result.as_ref().err() != Some(&REPLACED)
-        {
-            *self.identity.lock().unpoisoned() = identity;
+    /// Repeats the error of the last attempt until its backoff has passed.
+    fn rebuild_when_due(&self, file: &DatabaseFile) -> Result<Arc<DatabaseFile>> {
+        let failed = &mut *self.failed_rebuild.lock().unpoisoned();
+        let began = Instant::now();
+        file.verify_place()?;
+        if let Some((error, _)) = failed.as_ref().filter(|(_, due)| began < *due) {
+            return Err(error.clone());
         }
-        result
+
+        let rebuilt = catch_corruption(|| rebuilding::rebuild(file));
+        match &rebuilt {
+            Ok(new) => *self.identity.lock().unpoisoned() = new.identity(),
+            Err(error) => {
+                let backoff = (began.elapsed() * timers::REBUILD_BACKOFF_FACTOR).min(timers::MAX_REBUILD_BACKOFF);
+                *failed = Some((error.clone(), Instant::now() + backoff));
+            }
+        }
+        rebuilt
     }
 
     /// Rebuilds the file if it was found damaged, and opens it. The damaged tables stay open for readers until that has succeeded.
     fn rebuild(&self, slot: &mut Slot) -> Result<()> {
         if slot.is_damaged() {
             let database = &slot.tables()?.database;
-            let failed = &mut *self.failed_rebuild.lock().unpoisoned();
-            let began = Instant::now();
-            database.file.verify_place()?;
-            if let Some((error, _)) = failed.as_ref().filter(|(_, due)| began < *due) {
-                return Err(error.clone());
-            }
-            if let Err(error) = self.following_file(|| catch_corruption(|| rebuilding::rebuild(&database.file))) {
-                let backoff = (began.elapsed() * timers::REBUILD_BACKOFF_FACTOR).min(timers::MAX_REBUILD_BACKOFF);
-                *failed = Some((error.clone(), Instant::now() + backoff));
-                return Err(error);
-            }
+            let file = self.rebuild_when_due(&database.file)?;
             let head = database.head();
-            replace(slot, Slot::Failed(head));
+            replace(slot, Slot::Failed(file, head));
         }
         self.reopen(slot)
     }
@@ -207,8 +208,11 @@ impl Shared {
         };
         let closed = close().or_else(|error| if error == StoreError::Damaged { close() } else { Err(error) });
         replace(slot, Slot::Closed);
-        if let Err(error) = closed {
-            tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
+        // The writer has warned of a final error.
+        if let Err(error) = closed
+            && !error.is_final()
+        {
+            tracing::warn!(target: "dtt::topic", "the log {} keeps its side files, since it cannot be written: {error}", self.given.display());
         }
     }
 }
@@ -238,7 +242,7 @@ impl File {
         if file.open_topics()?.len() == 1
             && let Err(error) = file.exclusively(|tables| tables.shrink(SLACK_AT_OPEN))
         {
-            tracing::debug!(target: "dtt::topic", %error, "cannot compact the log");
+            tracing::warn!(target: "dtt::topic", "the log {} cannot be compacted: {error}", file.path.display());
             file.recover();
         }
         Ok(file)
@@ -369,7 +373,7 @@ impl File {
             let next = match tables.database.file.verify() {
                 Err(StoreError::Damaged) => return,
                 Err(StoreError::Replaced { .. }) => Slot::Replaced,
-                _ => Slot::Failed(tables.database.head()),
+                _ => Slot::Failed(tables.database.file.clone(), tables.database.head()),
             };
             replace(slot, next);
         }

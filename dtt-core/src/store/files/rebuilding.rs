@@ -6,11 +6,12 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    ops::{Bound, Range},
+    ops::Range,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
-use redb::{BackendError, DatabaseError, TableHandle};
+use redb::TableHandle;
 
 use super::{
     copying::{BATCH_BYTES, Copier, OnConflict},
@@ -18,11 +19,22 @@ use super::{
     database_file::DatabaseFile,
     disk,
     error::{Result, StoreError},
-    salvage::Salvage,
-    schema::{self, ENTRIES, Kind, METADATA, PIECES, RECORDS, Record, RowChange, TOPICS, TopicNumber, format},
+    integrity::Integrity,
+    salvage::{RECORDS_DAMAGED, Salvage, redo_path},
+    schema::{
+        self, COPIES, ENTRIES, Kind, METADATA, PIECES, RECORDS, Record, RowChange, SESSIONS, TOPICS, TopicNumber,
+        format,
+    },
     side_file::beside,
 };
-use crate::store::formats::pages::{Commit, Source, Tree, Walk};
+use crate::{
+    base::sync::Unpoisoned,
+    store::formats::{
+        frames,
+        pages::{Commit, Source, Tree, Walk},
+        redo_records::Head,
+    },
+};
 
 /// Follows the log's name in that of the unfinished new file.
 const UNFINISHED: &str = ".rebuilding";
@@ -32,58 +44,80 @@ pub(super) fn original_path(database: &Path) -> PathBuf {
     beside(database, ".damaged")
 }
 
-/// Works on a file that redb has not opened. Another process that writes meanwhile would make it look damaged.
-pub(super) fn while_locked(path: &Path, work: impl FnOnce(&DatabaseFile) -> Result<()>) -> Result<()> {
-    let file = DatabaseFile::open(path)?;
-    let result = match file.backend.try_lock_range(Bound::Unbounded, Bound::Unbounded) {
-        Ok(false) => Err(DatabaseError::DatabaseAlreadyOpen.into()),
-        Ok(true) | Err(BackendError::Unsupported) => work(&file),
-        Err(error) => Err(io::Error::from(error).into()),
-    };
-    file.backend.close().map_err(io::Error::from)?;
-    result
-}
-
-/// Verifies the checksums of the tables that stay small, however large the log is.
-pub(super) fn rebuild_if_damaged(file: &DatabaseFile) -> Result<()> {
+/// Verifies the tables that do not grow with the messages, and has the pages of the others verified when they are read.
+pub(super) fn verify_before_opening(file: &DatabaseFile) -> Result<()> {
     // A process that was killed may have left one.
     disk::remove(&beside(&file.path, UNFINISHED));
+
     let Some(commit) = read_commit(file)?.filter(|commit| commit.is_trusted) else { return Ok(()) };
-    let original = Original::new(commit)?;
+    // Only a rebuild gives up on a file, once it has ruled out a passing error.
+    let original = match Original::new(commit) {
+        Err(StoreError::BeyondRepair) => return Err(StoreError::Damaged),
+        original => original?,
+    };
     if original.commit.walk_system_tables()?.has_damage {
-        return rebuild(file);
+        return Err(StoreError::Damaged);
     }
-    if original.is_intact(METADATA.name())? && original.is_intact(TOPICS.name())? {
-        return Ok(());
+
+    for table in [METADATA, TOPICS, SESSIONS, RECORDS, COPIES] {
+        if !original.is_intact(table.name())? {
+            return Err(StoreError::Damaged);
+        }
     }
-    match rebuild(file) {
-        // redb does not depend on these two tables, so the log may still be readable.
-        Err(StoreError::Unrepaired(_)) => Ok(()),
-        rebuilt => rebuilt,
+
+    let integrity = Integrity::of(&original.commit, file.len()?)?;
+    *file.integrity.lock().unpoisoned() = integrity;
+    Ok(())
+}
+
+/// Returns the file to open next, which is the same one if an error has passed. The path leads to a whole and locked log at any moment,
+/// and an error leaves the log as it is.
+pub(super) fn rebuild(file: &DatabaseFile) -> Result<Arc<DatabaseFile>> {
+    file.verify_place()?;
+    if file.had_passing_error() {
+        return Ok(file.reopened());
+    }
+
+    let new = beside(&file.path, UNFINISHED);
+    disk::remove(&new);
+    let replaced = replace(file, &new);
+    disk::remove(&new);
+
+    match replaced {
+        Err(StoreError::BeyondRepair) if file.had_passing_error() => Ok(file.reopened()),
+        replaced => replaced.map_err(StoreError::of_repair),
     }
 }
 
-/// The path leads to a whole log at any moment, and an error leaves the log as it is.
-pub(super) fn rebuild(file: &DatabaseFile) -> Result<()> {
-    file.verify_place()?;
+fn replace(file: &DatabaseFile, new: &Path) -> Result<Arc<DatabaseFile>> {
     let original = Original::new(read_commit(file)?.ok_or(StoreError::BeyondRepair)?)?;
-    let metadata = original.small_table(METADATA.name())?;
-    match metadata.get(schema::FORMAT).and_then(|format| format.first()) {
-        Some(1..=format::OPEN) => {}
-        Some(_) if original.is_intact(METADATA.name())? => return Err(StoreError::unknown_format()),
-        _ => return Err(StoreError::BeyondRepair),
+    let metadata = original.metadata(&file.path)?;
+
+    let refusal = disk::create_like(&file.path, new)?;
+    let new_file = original.copy(file, &metadata, new)?;
+
+    // The disk has just taken the whole copy, so a page that still fails is lost.
+    file.verify_place()?;
+    if file.had_passing_error() {
+        return Ok(file.reopened());
     }
-    let new = beside(&file.path, UNFINISHED);
+
     let kept = original_path(&file.path);
-    let replace = || {
-        original.copy(file, &metadata, &new)?;
-        file.verify_place()?;
-        keep(file, &kept).inspect_err(|_| disk::remove(&kept))?;
-        Ok(disk::rename(&new, &file.path)?)
-    };
-    replace().inspect_err(|_| disk::remove(&new)).map_err(StoreError::of_repair)?;
-    tracing::warn!(target: "dtt::topic", "the log {} was damaged, and is rebuilt; the original is {}", file.path.display(), kept.display());
-    Ok(())
+    keep(file, &kept).inspect_err(|_| disk::remove(&kept))?;
+
+    // If only the flush of the folder has failed, opening the redo log repeats that.
+    if let Err(error) = disk::rename(new, &file.path)
+        && disk::identity(&file.path)? != new_file.identity()
+    {
+        return Err(error.into());
+    }
+
+    let path = file.path.display();
+    tracing::warn!(target: "dtt::topic", "the log {path} was damaged, and is rebuilt; the original is {}", kept.display());
+    if let Some(error) = refusal {
+        tracing::warn!(target: "dtt::topic", "the rebuilt log {path} cannot keep its owner, group or mode: {error}");
+    }
+    Ok(new_file.renamed(&file.path))
 }
 
 fn keep(original: &DatabaseFile, path: &Path) -> io::Result<()> {
@@ -95,7 +129,7 @@ fn keep(original: &DatabaseFile, path: &Path) -> io::Result<()> {
     let length = original.len()?;
     for start in (0..length).step_by(BATCH_BYTES) {
         let mut bytes = vec![0; (length - start).min(BATCH_BYTES as u64) as usize];
-        original.backend.read(start, &mut bytes)?;
+        original.read(start, &mut bytes)?;
         copy.write(start, &bytes)?;
     }
     Ok(copy.sync_data()?)
@@ -112,7 +146,7 @@ impl Source for Content<'_> {
             return Ok(None);
         }
         let mut bytes = vec![0; (range.end - range.start) as usize];
-        self.file.backend.read(range.start, &mut bytes)?;
+        self.file.read(range.start, &mut bytes)?;
         Ok(Some(bytes))
     }
 }
@@ -154,7 +188,43 @@ impl<'a> Original<'a> {
         Ok(rows)
     }
 
-    fn copy(&self, file: &DatabaseFile, metadata: &Rows, path: &Path) -> Result<()> {
+    fn intact_rows(&self, table: &str) -> io::Result<Rows> {
+        let mut rows = Rows::new();
+        self.commit.pages::<io::Error>(self.tree(table), |page| {
+            if page.is_intact {
+                rows.extend(page.rows.iter().map(|(key, value)| (key.to_vec(), value.to_vec())));
+            }
+            Ok(())
+        })?;
+        Ok(rows)
+    }
+
+    /// The rows of `dtt log`, with substitutes for lost ones about the file. A topic derives its own from its index and its entries.
+    fn metadata(&self, path: &Path) -> Result<Rows> {
+        let mut rows = self.intact_rows(METADATA.name())?;
+
+        if !self.is_intact(METADATA.name())? {
+            // Only these two tables tell which topic has which number.
+            if !self.is_intact(TOPICS.name())? {
+                return Err(StoreError::BeyondRepair);
+            }
+
+            for (key, value) in self.intact_rows(COPIES.name())?.into_iter().chain(infer_file_rows(path)?) {
+                if schema::FILE_ROWS.contains(&&key[..]) {
+                    rows.entry(key).or_insert(value);
+                }
+            }
+        }
+
+        match rows.get(schema::FORMAT).and_then(|format| format.first()) {
+            Some(1..=format::OPEN) => Ok(rows),
+            Some(_) => Err(StoreError::unknown_format()),
+            None => Err(StoreError::BeyondRepair),
+        }
+    }
+
+    /// Returns the new file, which stays locked.
+    fn copy(&self, file: &DatabaseFile, metadata: &Rows, path: &Path) -> Result<Arc<DatabaseFile>> {
         let (target, new_file) = database::open_alone(path)?;
         let mut copier = Copier::new(&target);
         let mut damaged = BTreeSet::new();
@@ -165,6 +235,9 @@ impl<'a> Original<'a> {
                 damaged.insert(table.as_str());
             }
         }
+        for (key, value) in metadata {
+            copier.insert(METADATA.name(), key, value, OnConflict::Skip)?;
+        }
         self.copy_topics(&damaged, &mut copier)?;
         if damaged.contains(ENTRIES.name()) || damaged.contains(RECORDS.name()) {
             self.copy_unreachable(&damaged, metadata, &mut copier)?;
@@ -174,7 +247,8 @@ impl<'a> Original<'a> {
         {
             copier.insert(METADATA.name(), schema::ORIGIN, &origin, OnConflict::Replace)?;
         }
-        Ok(copier.finish()?.commit()?)
+        copier.finish()?.commit()?;
+        Ok(new_file)
     }
 
     /// Returns whether the table is intact.
@@ -182,8 +256,11 @@ impl<'a> Original<'a> {
         self.commit.pages(self.tree(table), |page| {
             // A damaged key may equal an intact one.
             let on_conflict = if page.is_intact { OnConflict::Replace } else { OnConflict::Skip };
+            let is_current = page.is_intact || table == SESSIONS.name() && has_unequal_copies(&page.rows);
             for (key, value) in page.rows.into_iter().filter(|(key, _)| schema::fits(table, key)) {
-                copier.insert(table, key, value, on_conflict)?;
+                if is_current || schema::is_safe_if_outdated(table, key) {
+                    copier.insert(table, key, value, on_conflict)?;
+                }
             }
             Ok(())
         })
@@ -197,7 +274,11 @@ impl<'a> Original<'a> {
             copier.insert(TOPICS.name(), name, &topic, OnConflict::Replace)?;
             copier.insert(METADATA.name(), &Record::Rebuilt.key(&topic), &[], OnConflict::Replace)?;
             if damaged.contains(RECORDS.name()) {
-                salvage(copier, &topic, &Salvage::Loss("its table of values and records was damaged".to_owned()))?;
+                salvage(copier, &topic, &Salvage::Loss(RECORDS_DAMAGED.to_owned()))?;
+            }
+            // It had the topic's reports of earlier losses.
+            if damaged.contains(METADATA.name()) {
+                salvage(copier, &topic, &Salvage::Loss("its table of metadata was damaged".to_owned()))?;
             }
         }
         Ok(())
@@ -221,6 +302,32 @@ impl<'a> Original<'a> {
             Ok(())
         })
     }
+}
+
+/// Both copies of a session's index are written together. If they differ within a page, that page has wrong bits, and is no older one.
+fn has_unequal_copies(rows: &[(&[u8], &[u8])]) -> bool {
+    let mut copies = BTreeMap::new();
+    for (key, value) in rows.iter().filter(|(key, _)| schema::fits(SESSIONS.name(), key)) {
+        let session: (Option<&TopicNumber>, Option<&schema::Name>) = (key.first_chunk(), key.last_chunk());
+        let is_copy = key.len() > size_of::<TopicNumber>() + size_of::<schema::Name>();
+        copies.insert((session, is_copy), value);
+
+        if copies.get(&(session, !is_copy)).is_some_and(|other| *other != value) {
+            return true;
+        }
+    }
+    false
+}
+
+/// For a file without copies of these rows. Nothing tells which records of a redo log it has, so all of them count as stranded.
+fn infer_file_rows(database: &Path) -> io::Result<Rows> {
+    let Some(redo) = disk::read(&redo_path(database))? else {
+        return Ok([(schema::FORMAT.to_vec(), vec![format::CLOSED_WITH_RECORDS])].into());
+    };
+
+    let head = Head { id: frames::id_of(&redo).unwrap_or_default(), ..Head::default() };
+    let head = postcard::to_allocvec(&head).unwrap_or_default();
+    Ok([(schema::FORMAT.to_vec(), vec![format::OPEN]), (schema::HEAD.to_vec(), head)].into())
 }
 
 fn salvage(copier: &mut Copier<'_>, topic: &TopicNumber, found: &Salvage) -> Result<()> {

@@ -13,6 +13,9 @@ use crate::store::formats::{
     redo_records,
 };
 
+/// The reason of a [`Salvage::Loss`] that may concern values.
+pub(crate) const RECORDS_DAMAGED: &str = "its table of values and records was damaged";
+
 /// A finding for one topic.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Salvage {

@@ -7,10 +7,10 @@ use redb::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::error::Result;
+use super::error::{Result, StoreError};
 use crate::{base::trailing, store::formats::frames::FileId};
 
-type Table = TableDefinition<'static, &'static [u8], &'static [u8]>;
+pub(crate) type Table = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
 /// [`FORMAT`], [`HEAD`] and [`ORIGIN`]. Topic → bytes of its entries ‖ its horizon (8 each, big-endian). Topic ‖ [`Record`] → that
 /// record, sealed.
@@ -28,11 +28,15 @@ pub(crate) const SESSIONS: Table = TableDefinition::new("sessions");
 pub(crate) const PIECES: Table = TableDefinition::new("pieces");
 /// [`Kind`] ‖ the rest of the key → the row. Earlier releases do not make the table.
 pub(crate) const RECORDS: Table = TableDefinition::new("records");
+/// The named records and [`FILE_ROWS`] once more, under the same keys. A copy in the same table would usually lie in the same page. Earlier
+/// releases do not make the table.
+pub(crate) const COPIES: Table = TableDefinition::new("copies");
 
 /// The keys of the file's format, of its place in the redo log, and of its path while it is open.
 pub(crate) const FORMAT: &[u8] = b"format";
 pub(crate) const HEAD: &[u8] = b"redo log";
 pub(crate) const ORIGIN: &[u8] = b"origin";
+pub(crate) const FILE_ROWS: [&[u8]; 3] = [FORMAT, HEAD, ORIGIN];
 
 pub(crate) mod format {
     pub(crate) const CLOSED: u8 = 2;
@@ -72,8 +76,9 @@ impl Record {
 /// The first byte of a key in the table of records.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Kind {
-    /// Topic ‖ name → a named record, sealed. So does its copy.
+    /// Topic ‖ name → a named record, sealed.
     Record = 1,
+    /// Where earlier releases kept its copy.
     RecordCopy = 2,
     /// Topic → the id of its journal, while that file exists.
     Journal = 3,
@@ -216,6 +221,53 @@ pub(crate) fn mark_closed(writing: &WriteTransaction) -> Result<()> {
     Ok(())
 }
 
+/// Brings the copies of [`FILE_ROWS`] up to date.
+pub(crate) fn copy_file_rows(writing: &WriteTransaction) -> Result<()> {
+    for key in FILE_ROWS {
+        let value = writing.open_table(METADATA)?.get(key)?.map(|value| value.value().to_vec());
+        Change::Rows(vec![RowChange::new(COPIES, key.to_vec(), value)]).apply(writing)?;
+    }
+    Ok(())
+}
+
+/// Whether a row is of use although its page may be an older one. An older index, access list or place in the redo log would pass for the
+/// present one, whereas a topic verifies these rows by its index and by the values' ranks.
+pub(crate) fn is_safe_if_outdated(table: &str, key: &[u8]) -> bool {
+    if table == RECORDS.name() {
+        return [Kind::Value, Kind::Salvage].iter().any(|kind| key.first() == Some(&(*kind as u8)));
+    }
+    table == ENTRIES.name() || table == POSITIONS.name()
+}
+
+/// Visits the rows of all tables, and so has each page judged.
+pub(crate) fn visit_all(
+    reading: &ReadTransaction,
+    mut visit: impl FnMut(&str, &[u8], &[u8]) -> Result<()>,
+) -> Result<()> {
+    for handle in reading.list_tables()? {
+        let table = reading.open_table(TableDefinition::<&[u8], &[u8]>::new(handle.name()))?;
+        let mut previous = Vec::new();
+        let mut count = 0;
+
+        // An older leaf of entries shows only by its keys, or by their number.
+        for row in table.iter()? {
+            let (key, value) = row?;
+            if count > 0 && key.value() <= &previous[..] {
+                return Err(StoreError::Damaged);
+            }
+
+            visit(handle.name(), key.value(), value.value())?;
+            key.value().clone_into(&mut previous);
+            count += 1;
+        }
+
+        if count != table.len()? {
+            return Err(StoreError::Damaged);
+        }
+    }
+    Ok(())
+}
+
 /// Whether a table can have a key of this length. The keys of entries fit no other table.
 pub(crate) fn fits(table: &str, key: &[u8]) -> bool {
     let lengths: [(Table, &[usize]); 3] = [(ENTRIES, &[12, 14]), (POSITIONS, &[28]), (SESSIONS, &[20, 21])];
@@ -224,7 +276,7 @@ pub(crate) fn fits(table: &str, key: &[u8]) -> bool {
 
 /// Whether a row is about this very file, so that a backup must not have it.
 pub(crate) fn describes_side_files(table: &str, key: &[u8]) -> bool {
-    table == METADATA.name() && [FORMAT, HEAD, ORIGIN].contains(&key)
+    [METADATA.name(), COPIES.name()].contains(&table) && FILE_ROWS.contains(&key)
         || table == RECORDS.name() && key.first() == Some(&(Kind::Journal as u8))
 }
 

@@ -108,6 +108,13 @@ impl SideFile {
         Ok(())
     }
 
+    /// Fails unless the disk takes so many more bytes.
+    pub(crate) fn probe(&self, bytes: usize) -> io::Result<()> {
+        let written = self.backend.write(self.end as u64, &vec![0; bytes]);
+        self.backend.set_len(self.end as u64)?;
+        Ok(written?)
+    }
+
     /// The next frames overwrite the present ones, which spares the file system's metadata.
     pub(crate) fn rewind(&mut self) {
         (self.end, self.tail) = (frames::HEADER, frames::header(self.id));

@@ -1,12 +1,12 @@
 //! Reads and writes the rows of a log's topics. Every call waits for the disk.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use redb::{ReadableTable, ReadableTableMetadata};
 
 use super::{
     database::Database,
-    disk,
+    database_file::DatabaseFile,
     error::{Result, StoreError, catch_corruption},
     rebuilding,
     schema::{
@@ -31,12 +31,26 @@ pub(crate) struct Tables {
 impl Tables {
     /// Makes the file if there is none. `given` is the path that the program has named.
     pub(crate) fn open(path: &Path, given: &Path) -> Result<Self> {
-        if disk::identity(path)?.is_some() {
-            rebuilding::while_locked(path, rebuilding::rebuild_if_damaged)?;
-        }
-        let open = || catch_corruption(|| Ok(Self { database: Database::open(path, given)? }));
-        match open() {
-            Err(StoreError::Damaged) => rebuilding::while_locked(path, rebuilding::rebuild).and_then(|()| open()),
+        Self::open_locked(&mut DatabaseFile::lock(path)?, given, rebuilding::rebuild)
+    }
+
+    /// `file` follows a rebuild, even if opening fails afterward.
+    pub(super) fn open_locked(
+        file: &mut Arc<DatabaseFile>,
+        given: &Path,
+        rebuild: impl Fn(&DatabaseFile) -> Result<Arc<DatabaseFile>>,
+    ) -> Result<Self> {
+        let open = |file: &Arc<DatabaseFile>| {
+            rebuilding::verify_before_opening(file)?;
+            catch_corruption(|| Ok(Self { database: Database::open(file.clone(), given)? }))
+        };
+
+        *file = file.reopened();
+        match open(file) {
+            Err(StoreError::Damaged) => {
+                *file = rebuild(file)?;
+                open(file)
+            }
             opened => opened,
         }
     }
@@ -57,7 +71,7 @@ impl Tables {
             }
         }
         // Only the entries have a stored size. Measuring another table reads all of its pages.
-        for table in [RECORDS, SESSIONS, PIECES] {
+        for table in [RECORDS, SESSIONS, PIECES, schema::COPIES] {
             if used >= limit {
                 break;
             }
@@ -92,6 +106,26 @@ impl Tables {
             topics.insert(&name[..], &number[..])?;
             Ok(number)
         })
+    }
+
+    /// Gives a topic its name back, in case a rebuild could not read it.
+    pub(crate) fn restore_name(&self, topic: &TopicNumber, log_key: &LogKey) -> Result<()> {
+        self.database.checkpoint(|writing| {
+            let mut topics = writing.open_table(TOPICS)?;
+            if topics.get(&log_key.name()[..])?.is_none() {
+                topics.retain(|_, number| number != topic)?;
+                topics.insert(&log_key.name()[..], &topic[..])?;
+            }
+            Ok(())
+        })
+    }
+
+    /// A row of a table that may be missing.
+    pub(crate) fn get(&self, table: schema::Table, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        match self.database.begin_read()?.open_table(table) {
+            Err(redb::TableError::TableDoesNotExist(_)) => Ok(None),
+            table => Ok(table?.get(key)?.map(|value| value.value().to_vec())),
+        }
     }
 
     /// The keys and values of a kind of records whose keys go on with this prefix.
@@ -145,10 +179,7 @@ impl Tables {
 
     /// The partial downloads, sealed.
     pub(crate) fn partials(&self, topic: &TopicNumber) -> Result<Option<Vec<u8>>> {
-        match self.database.begin_read()?.open_table(PIECES) {
-            Err(redb::TableError::TableDoesNotExist(_)) => Ok(None),
-            pieces => Ok(pieces?.get(&topic[..])?.map(|sealed| sealed.value().to_vec())),
-        }
+        self.get(PIECES, topic)
     }
 
     /// The pieces of a payload.

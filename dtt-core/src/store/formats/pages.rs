@@ -33,6 +33,13 @@ pub fn is_page(bytes: &[u8]) -> bool {
     matches!(bytes.first(), Some(&(LEAF | BRANCH)))
 }
 
+/// The first key of a leaf whose rows vary in size. The beginning of the leaf suffices.
+pub fn first_key(bytes: &[u8]) -> Option<&[u8]> {
+    let [LEAF, _, low, high] = *bytes.first_chunk()? else { return None };
+    let count = usize::from(u16::from_le_bytes([low, high]));
+    bytes.get(4 + 2 * ends_length(count, None)..u32_at(bytes, 4)?)
+}
+
 /// The bytes of a file.
 pub trait Source {
     /// `None` if the range ends behind the file.
@@ -48,9 +55,9 @@ impl Source for &[u8] {
 
 /// The number of a page, with the checksum that its parent has of it.
 #[derive(Debug, Clone, Copy)]
-struct Pointer {
-    number: u64,
-    checksum: u128,
+pub(crate) struct Pointer {
+    pub(crate) number: u64,
+    pub(crate) checksum: u128,
 }
 
 /// A B-tree. A size is `None` if it varies from row to row.
@@ -58,7 +65,7 @@ struct Pointer {
 pub struct Tree {
     /// The number of rows of a table.
     pub length: u64,
-    root: Option<Pointer>,
+    pub(crate) root: Option<Pointer>,
     key_size: Option<usize>,
     value_size: Option<usize>,
 }
@@ -75,11 +82,10 @@ pub struct Walk {
 /// The last commit of a file.
 #[derive(Debug)]
 pub struct Commit<S> {
-    source: S,
+    pub(crate) source: S,
     /// Whether redb relies on the commit. Otherwise it verifies the whole file, and makes its own tables anew.
     pub is_trusted: bool,
-    region_header_pages: u64,
-    region_data_pages: u64,
+    pub(crate) geometry: Geometry,
     /// Each has the definitions of tables: those of the log, and those of redb.
     user_tables: Tree,
     system_tables: Tree,
@@ -106,8 +112,10 @@ impl<S: Source> Commit<S> {
         Some(Self {
             source,
             is_trusted: flags & TWO_PHASE_COMMIT != 0,
-            region_header_pages: u32_at(header, 16)? as u64,
-            region_data_pages: u32_at(header, 20)? as u64,
+            geometry: Geometry {
+                region_header_pages: u32_at(header, 16)? as u64,
+                region_data_pages: u32_at(header, 20)? as u64,
+            },
             user_tables: tree(commit[1], 8),
             system_tables: tree(commit[2], 40),
         })
@@ -157,21 +165,22 @@ impl<S: Source> Commit<S> {
         tree: Tree,
         mut visit: impl FnMut(Page<'_>) -> Result<(), E>,
     ) -> Result<bool, E> {
-        let mut pending = Vec::from_iter(tree.root);
+        let mut pending = Vec::from_iter(tree.root.map(|root| (root, true)));
         // Only a damaged page can lead in a circle, so the memory does not grow with the intact ones.
         let mut damaged = HashSet::new();
         let mut is_intact = true;
-        while let Some(pointer) = pending.pop() {
-            let place = self.place_of(pointer.number).unwrap_or_default();
+        while let Some((pointer, is_parent_intact)) = pending.pop() {
+            let place = self.geometry.place_of(pointer.number).unwrap_or_default();
             let bytes = self.source.read(place.clone())?.unwrap_or_default();
             let Some(mut page) = Page::parse(&bytes, &tree) else {
                 is_intact = false;
                 continue;
             };
-            page.is_intact = XxHash3_128::oneshot(page.used) == pointer.checksum;
+            let has_checksum = page.checksum() == pointer.checksum;
+            page.is_intact = has_checksum && is_parent_intact;
             is_intact &= page.is_intact;
-            if page.is_intact || damaged.insert(place.start) {
-                pending.extend(page.children.iter().rev());
+            if has_checksum || damaged.insert(place.start) {
+                pending.extend(page.children.iter().rev().map(|child| (*child, page.is_intact)));
                 visit(Page { place, ..page })?;
             }
         }
@@ -193,8 +202,17 @@ impl<S: Source> Commit<S> {
         }
         Ok(())
     }
+}
 
-    fn place_of(&self, number: u64) -> Option<Range<u64>> {
+/// How a file is divided into regions.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Geometry {
+    region_header_pages: u64,
+    region_data_pages: u64,
+}
+
+impl Geometry {
+    pub(crate) fn place_of(&self, number: u64) -> Option<Range<u64>> {
         let order = Some(number >> 59).filter(|order| *order <= MAX_ORDER)?;
         let region = (number >> 20) & 0xF_FFFF;
         let index = number & (0xF_FFFF >> order);
@@ -208,17 +226,21 @@ impl<S: Source> Commit<S> {
 #[derive(Debug, Default)]
 pub struct Page<'a> {
     place: Range<u64>,
-    /// Whether it has the checksum that its parent has of it.
+    /// Whether it and all pages above it have their checksums. Otherwise its rows may be outdated, or of another table.
     pub is_intact: bool,
     /// The bytes that the checksum covers.
     used: &'a [u8],
     /// Keys with their values.
     pub rows: Vec<(&'a [u8], &'a [u8])>,
-    children: Vec<Pointer>,
+    pub(crate) children: Vec<Pointer>,
 }
 
 impl<'a> Page<'a> {
-    fn parse(bytes: &'a [u8], tree: &Tree) -> Option<Self> {
+    pub(crate) fn checksum(&self) -> u128 {
+        XxHash3_128::oneshot(self.used)
+    }
+
+    pub(crate) fn parse(bytes: &'a [u8], tree: &Tree) -> Option<Self> {
         let [kind, _, low, high] = *bytes.first_chunk()?;
         let count = usize::from(u16::from_le_bytes([low, high]));
         match kind {

@@ -5,7 +5,6 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use redb::{ReadableTable, TableDefinition, TableHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::topic_log::Log;
@@ -67,7 +66,7 @@ pub(crate) async fn copy_into(log: &Arc<Log>, path: &Path) -> error::Result<()> 
         let goes_on = || if canceled.is_cancelled() { Err(StoreError::closed()) } else { Ok(()) };
         let open = log.file.open_topics()?;
         log.file.ensure_open()?;
-        log.file.with_rebuild(|tables| {
+        log.with_repair_by_writer(|tables| {
             copy_tables(&tables.database, &copy, |it| !is_flushed || !open.contains(it), goes_on)
         })
     };
@@ -93,7 +92,7 @@ fn refusal(log: &Log, target: &Path) -> Result<Option<&'static str>> {
 }
 
 /// Each backup has an unfinished copy of its own. So whatever another process does, the file that is renamed is this whole copy.
-fn write(log: &Log, target: &Path, canceled: &CancellationToken) -> Result<()> {
+fn write(log: &Arc<Log>, target: &Path, canceled: &CancellationToken) -> Result<()> {
     remove_leftovers(target);
     let partial = beside(target, &format!("{PARTIAL}-{:016x}", random::any::<u64>()));
     let written = write_partial(log, &partial, canceled).and_then(|()| Ok(disk::rename(&partial, target)?));
@@ -120,7 +119,7 @@ fn remove_leftovers(target: &Path) {
 }
 
 /// The copy is closed when this returns.
-fn write_partial(log: &Log, partial: &Path, canceled: &CancellationToken) -> Result<()> {
+fn write_partial(log: &Arc<Log>, partial: &Path, canceled: &CancellationToken) -> Result<()> {
     let blame_copy = |error| match error {
         StoreError::Replaced { .. } => StoreError::Other("its unfinished copy was deleted or replaced".to_owned()),
         other => other,
@@ -131,7 +130,7 @@ fn write_partial(log: &Log, partial: &Path, canceled: &CancellationToken) -> Res
         true => Err(StoreError::Other("the log was closed, suspended or reopened meanwhile".to_owned())),
         false => Ok(()),
     };
-    log.file.with_rebuild(|tables| copy_tables(&tables.database, &copy, |topic| !open.contains(topic), goes_on))?;
+    log.with_repair_by_writer(|tables| copy_tables(&tables.database, &copy, |topic| !open.contains(topic), goes_on))?;
     drop(copy);
     // A process that has deleted the file may have made an empty one of its name by asking for its lock.
     if disk::identity(partial)? == copy_file.identity() {
@@ -151,15 +150,14 @@ fn copy_tables(
     let journals = source.salvage_journals(is_idle)?;
     let reading = source.begin_read()?;
     let mut copier = Copier::new(copy);
-    for table in reading.list_tables()? {
-        for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table.name()))?.iter()? {
-            goes_on()?;
-            let (key, value) = row?;
-            if !schema::describes_side_files(table.name(), key.value()) {
-                copier.insert(table.name(), key.value(), value.value(), OnConflict::Replace)?;
-            }
+    copier.clear()?;
+    schema::visit_all(&reading, |table, key, value| {
+        goes_on()?;
+        if !schema::describes_side_files(table, key) {
+            copier.insert(table, key, value, OnConflict::Replace)?;
         }
-    }
+        Ok(())
+    })?;
     // The pages that were read are another file's if the log was overwritten meanwhile.
     source.file.verify()?;
     let writing = copier.finish()?;

@@ -1,7 +1,12 @@
 //! Reads a whole log, and says what is wrong with it.
 
-use super::reading::LogReader;
-use crate::store::memory::entry::Entry;
+use std::sync::Arc;
+
+use super::{reading::LogReader, topic_log::Log};
+use crate::{
+    base::task,
+    store::{files::schema, memory::entry::Entry},
+};
 
 /// Not for programs: what `dtt log check` reports. A log is healthy if nothing is missing and it has no problems.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,6 +32,7 @@ pub struct LogCheck {
 pub(crate) async fn check(reader: &LogReader) -> LogCheck {
     let (log, mut check) = (&reader.log, LogCheck::default());
     let mut is_whole = log.flush().await.is_ok();
+    is_whole &= log.with_file(read_all_tables(log.clone())).await;
     let (mut after, last) = (0, log.status.borrow().on_disk);
     while after < last {
         let Some(batch) = reader.read(0, after, last).await else {
@@ -62,4 +68,11 @@ pub(crate) async fn check(reader: &LogReader) -> LogCheck {
     let loss = state.progress.loss.as_ref().filter(|(position, _)| state.last_removed() <= *position);
     check.problems.extend(loss.map(|(_, reason)| format!("messages may be lost: {reason}")));
     check
+}
+
+/// Meets the same damage as a backup. Returns whether the file is intact, or was repaired.
+async fn read_all_tables(log: Arc<Log>) -> bool {
+    let read =
+        move || log.with_repair_by_writer(|tables| schema::visit_all(&tables.database.begin_read()?, |_, _, _| Ok(())));
+    task::blocking(read).await == Some(Ok(()))
 }

@@ -21,6 +21,8 @@ use crate::{
 
 /// The associated data of the records' encryption.
 const ASSOCIATED_DATA: &[u8] = b"journal";
+/// A disk that has refused a write works again if it takes this much.
+const PROBE_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Journal {
@@ -142,15 +144,19 @@ impl Journal {
         file.append(&frames::encode(file.id, &key.seal(ASSOCIATED_DATA, record)), false)
     }
 
+    pub(super) fn takes_writes(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.is_in_place() && file.probe(PROBE_BYTES).is_ok())
+    }
+
     /// Empties the journal if it is committed. Records that survive a failure here replay as harmless duplicates.
-    pub(super) fn checkpoint(&mut self, on_disk: OnDisk) {
+    pub(super) fn checkpoint(&mut self, on_disk: OnDisk) -> io::Result<()> {
         let is_committed = self.is_within(on_disk);
         if let Some(file) = self.file.as_mut().filter(|file| file.len() > 0 && is_committed)
             && file.is_in_place()
-            && let Err(error) = file.truncate()
         {
-            tracing::debug!(target: "dtt::topic", %error, "cannot truncate the journal");
+            file.truncate()?;
         }
+        Ok(())
     }
 
     /// The file stays until the database closes.

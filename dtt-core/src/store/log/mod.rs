@@ -23,6 +23,7 @@ mod serving;
 pub(super) mod tests;
 mod topic_log;
 mod trimming;
+mod unconfirmed;
 mod value_index;
 mod values;
 mod writing;

@@ -123,7 +123,9 @@ impl Downloads<'_> {
         let log = self.log.clone();
         let write = move || {
             let change = change(&log);
-            log.file.with(|tables| tables.change_pieces(&log.file.topic, change))
+            log.file
+                .with(|tables| tables.change_pieces(&log.file.topic, change))
+                .inspect_err(|problem| log.note_refused_write(problem))
         };
         task::blocking(write).await.is_some_and(|written| written.is_ok())
     }

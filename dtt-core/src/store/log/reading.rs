@@ -130,6 +130,11 @@ impl LogReader {
     ) -> Result<T, StoreError> {
         match self.in_snapshot_once(OnMismatch::Retry, &mut read) {
             Err(StoreError::Damaged | StoreError::Stale) => {}
+            Err(error @ StoreError::Other(_)) if !self.log.file.is_released() => {
+                // After an I/O error, redb reads nothing until the writer has opened it again.
+                self.log.work.notify_one();
+                return Err(error);
+            }
             result => return result,
         }
         let _no_commit = self.log.step.lock().unpoisoned();

@@ -5,12 +5,14 @@ use std::io;
 use zeroize::Zeroizing;
 
 use super::topic_log::Log;
-use crate::store::files::{
-    error::StoreError,
-    schema::{Change, Kind, Name, RowChange},
+use crate::{
+    base::sync::Unpoisoned,
+    store::files::{
+        error::{Result, StoreError},
+        schema::{self, COPIES, Change, Kind, Name, RECORDS, RowChange},
+        tables::Tables,
+    },
 };
-
-const COPIES: [Kind; 2] = [Kind::Record, Kind::RecordCopy];
 
 #[derive(Debug)]
 pub(crate) struct Records<'a>(&'a Log);
@@ -22,30 +24,88 @@ impl Log {
 }
 
 impl Records<'_> {
-    /// Fails with `InvalidData` if both copies are damaged.
+    /// Fails with `InvalidData` if both copies are damaged. If only one is, it is written anew.
     pub(crate) fn get(&self, name: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        let (Self(log), hashed, mut is_damaged) = (self, self.hashed(name), false);
-        for copy in COPIES {
-            for (_, sealed) in self.rows(copy, &[&log.file.topic, &hashed])? {
-                match log.key.open(&hashed, &sealed) {
-                    Some(value) => return Ok(Some(value.into())),
-                    None => is_damaged = true,
-                }
-                tracing::warn!(target: "dtt::topic", "the log {} has a damaged record", log.path().display());
-            }
+        let Self(log) = self;
+        let name = self.hashed(name);
+
+        log.file.ensure_open().map_err(to_io)?;
+        let copies = log.file.with_rebuild(|tables| self.load(tables, &name)).map_err(to_io)?;
+        if copies.iter().flatten().any(|sealed| log.key.open(&name, sealed).is_none()) {
+            tracing::warn!(target: "dtt::topic", "the log {} has a damaged record", log.path().display());
         }
-        if is_damaged { Err(io::Error::new(io::ErrorKind::InvalidData, "both copies are damaged")) } else { Ok(None) }
+
+        let Some(value) = copies.iter().flatten().find_map(|sealed| log.key.open(&name, sealed)) else {
+            let is_damaged = copies.iter().any(Option::is_some);
+            return if is_damaged {
+                Err(io::Error::new(io::ErrorKind::InvalidData, "both copies are damaged"))
+            } else {
+                Ok(None)
+            };
+        };
+
+        let [first, _, second, _] = copies;
+        if first != second {
+            // A failure is reported as that of the log, and the record can be read all the same.
+            let _ = self.commit(|tables| self.restore(tables));
+        }
+        Ok(Some(value.into()))
+    }
+
+    /// The sealed record, the copy of an earlier release, the copy in the other table, and the one in memory. Remembers the first intact one.
+    fn load(&self, tables: &Tables, name: &Name) -> Result<[Option<Vec<u8>>; 4]> {
+        let mut known = self.0.known_records.lock().unpoisoned();
+        let copies = [
+            tables.get(RECORDS, &self.key(Kind::Record, name))?,
+            tables.get(RECORDS, &self.key(Kind::RecordCopy, name))?,
+            tables.get(COPIES, &self.key(Kind::Record, name))?,
+            known.get(name).cloned(),
+        ];
+
+        if let Some(intact) = copies.iter().flatten().find(|sealed| self.0.key.open(name, sealed).is_some()) {
+            known.insert(*name, intact.clone());
+        }
+        Ok(copies)
     }
 
     /// Sets or deletes records in one durable commit. It bypasses the redo log, whose loss must not undo a removal.
     pub(crate) fn put(&self, records: &[(&str, Option<&[u8]>)]) -> io::Result<()> {
-        let Self(log) = self;
-        let rows = records.iter().flat_map(|(name, value)| {
-            let hashed = self.hashed(name);
-            COPIES
-                .map(|copy| RowChange::of(copy, &[&log.file.topic, &hashed], value.map(|it| log.key.seal(&hashed, it))))
-        });
-        self.commit(rows.collect())
+        let mut sealed = Vec::new();
+        for (name, value) in records {
+            let name = self.hashed(name);
+            sealed.push((name, value.map(|value| self.0.key.seal(&name, value))));
+        }
+
+        self.commit(|tables| {
+            let mut known = self.0.known_records.lock().unpoisoned();
+            write(tables, sealed.iter().flat_map(|(name, value)| self.changes(name, value.as_ref())))?;
+
+            for (name, value) in &sealed {
+                match value {
+                    Some(value) => known.insert(*name, value.clone()),
+                    None => known.remove(name),
+                };
+            }
+            Ok(())
+        })
+    }
+
+    /// Writes the records that are in memory anew.
+    pub(super) fn restore(&self, tables: &Tables) -> Result<()> {
+        let known = self.0.known_records.lock().unpoisoned();
+        write(tables, known.iter().flat_map(|(name, sealed)| self.changes(name, Some(sealed))))
+    }
+
+    fn changes(&self, name: &Name, sealed: Option<&Vec<u8>>) -> [RowChange; 3] {
+        [
+            RowChange::new(RECORDS, self.key(Kind::Record, name), sealed.cloned()),
+            RowChange::new(COPIES, self.key(Kind::Record, name), sealed.cloned()),
+            RowChange::removal(self.key(Kind::RecordCopy, name)),
+        ]
+    }
+
+    fn key(&self, kind: Kind, name: &Name) -> Vec<u8> {
+        schema::key(&[&[kind as u8], &self.0.file.topic, name])
     }
 
     /// The access files of an earlier release that lay beside the log, of all topics and keys. Each has its name after `-access-`.
@@ -56,7 +116,7 @@ impl Records<'_> {
     pub(crate) fn forget_released_access_files(&self, names: &[String]) -> io::Result<()> {
         let is_named = |file: &[u8]| postcard::take_from_bytes(file).is_ok_and(|(name, _)| names.contains(&name));
         let rows = self.rows(Kind::AccessFile, &[])?.into_iter().filter(|(_, file)| is_named(file));
-        self.commit(rows.map(|(key, _)| RowChange::removal(key)).collect())
+        self.commit(|tables| write(tables, rows.clone().map(|(key, _)| RowChange::removal(key))))
     }
 
     /// No session has this number.
@@ -69,16 +129,23 @@ impl Records<'_> {
         file.ensure_open().and_then(|()| file.with_rebuild(|tables| tables.rows(kind, prefix))).map_err(to_io)
     }
 
-    fn commit(&self, rows: Vec<RowChange>) -> io::Result<()> {
-        if rows.is_empty() {
-            return Ok(());
-        }
+    fn commit(&self, work: impl Fn(&Tables) -> Result<()>) -> io::Result<()> {
         let file = &self.0.file;
-        file.ensure_open().map_err(to_io)?;
-        let change = Change::Rows(rows);
-        let committed = file.with_rebuild(|tables| tables.database.checkpoint(|writing| change.apply(writing)));
-        committed.inspect_err(|_| file.recover()).map_err(to_io)
+        let committed = file.ensure_open().and_then(|()| file.with_rebuild(work));
+        if let Err(problem) = &committed {
+            file.recover();
+            self.0.note_refused_write(problem);
+        }
+        committed.map_err(to_io)
     }
+}
+
+fn write(tables: &Tables, rows: impl Iterator<Item = RowChange>) -> Result<()> {
+    let rows = Vec::from_iter(rows);
+    if rows.is_empty() {
+        return Ok(());
+    }
+    tables.database.checkpoint(|writing| Change::Rows(rows).apply(writing))
 }
 
 fn to_io(error: StoreError) -> io::Error {

@@ -19,7 +19,7 @@ use crate::{
         files::{
             error::{Result, StoreError},
             file::File,
-            salvage::Salvage,
+            salvage::{RECORDS_DAMAGED, Salvage},
             schema::{Changes, Kind, Record},
             snapshot::OnMismatch,
             tables::Tables,
@@ -62,6 +62,7 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         budget: Budget::new(0, config.size().saturating_mul(2)).into(),
         runtime: Spawner::current(),
         read_permits: Semaphore::new(MAX_PEER_READS),
+        known_records: Default::default(),
         partials: Default::default(),
     });
     let recovery = Recovery { log: &log };
@@ -111,6 +112,9 @@ impl Recovery<'_> {
                 Ok(Salvage::Values(rows)) => rows.iter().for_each(|sealed| log.values().salvage(sealed)),
                 Err(_) => losses.push("what was recovered from its side files is damaged".to_owned()),
             }
+        }
+        if losses.iter().any(|reason| reason == RECORDS_DAMAGED) {
+            log.lock().verify_unconfirmed_values();
         }
         journals.push(own);
         losses.extend(journals.iter_mut().filter_map(|journal| journal.loss.take()));
@@ -234,14 +238,18 @@ impl Recovery<'_> {
         let has_all_sessions =
             self.load_sessions(tables, &mut state, progress.as_ref().map_or(0, |it| it.session_count))?;
         let is_whole = has_all_sessions && progress.is_some();
-        let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref());
+        let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref()) && state.held.sessions.is_empty();
         state.metadata = tables.metadata(topic)?;
         state.is_oversized = state.metadata.bytes > self.log.size;
         state.values = self.log.values().load(tables)?;
         state.unwritten.runs = runs.is_none();
         state.progress = progress.unwrap_or_default();
         // The record is authenticated, and a key is not.
-        let last = if state.progress.last > 0 { state.progress.last } else { bounds.map_or(0, |(_, last)| last) };
+        let last = if state.progress.last > 0 {
+            state.progress.last
+        } else {
+            bounds.map_or(0, |(_, last)| last).max(state.last_removed())
+        };
         state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
         state.runs.extend_to(last);
         (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);
@@ -249,6 +257,7 @@ impl Recovery<'_> {
             // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
             (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
             state.damaged += 1;
+            state.verify_unconfirmed_sessions();
             if state.runs.between(state.last_removed(), last).next().is_some_and(|it| it < state.first) {
                 state.progress.forgotten = last.min(state.first - 1);
             }
@@ -276,6 +285,7 @@ impl Recovery<'_> {
             }
         })?;
         state.recorded = state.held.sessions.keys().copied().collect();
+        state.track_unconfirmed(&state.recorded.clone());
         let lacks_records = (state.recorded.len() as u64) < count;
         if lacks_records || !damaged.is_empty() {
             tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.log.file.path().display());

@@ -42,32 +42,34 @@ impl Log {
         Err(StoreError::Unrepaired("the new file is damaged too".to_owned()))
     }
 
-    /// Whether the writer's last repair has failed.
-    pub(super) fn is_unrepaired(&self) -> bool {
-        matches!(self.status.borrow().failure, Some(StoreError::Unrepaired(_)))
+    /// Does long work on the file while the writer goes on, and again after a repair. Unlike the others, it needs [`Log::step`] unlocked.
+    pub(super) fn with_repair_by_writer<T>(self: &Arc<Self>, work: impl Fn(&Tables) -> Result<T>) -> Result<T> {
+        match self.file.with(&work) {
+            Err(StoreError::Damaged) => Writer { log: self.clone() }.step(),
+            result => return result,
+        }
+        self.file.with_rebuild(work)
     }
 
-    /// Reads each message of a file that cannot be rebuilt now, so that the lost ones are no longer confirmed.
-    pub(super) fn withdraw_unreadable(self: &Arc<Self>) {
-        let reader = self.reader();
-        let held = self.index(|held| Vec::from_iter(held.sessions.iter().map(|(id, it)| (*id, it.numbers.clone()))));
-        // The log is failing already, and the file logs this error.
-        let _ = reader.in_snapshot_once(OnMismatch::Skip, |snapshot| {
-            for (id, numbers) in held {
-                for number in each(&numbers) {
-                    if let Some(position) = reader.position_of(snapshot, id, number)? {
-                        reader.expect_message(snapshot, id, number, position)?;
-                    }
-                }
-            }
-            Ok(())
-        });
+    /// Whether the writer's last repair has failed.
+    pub(super) fn is_unrepaired(&self) -> bool {
+        self.lock().held.is_unrepaired
+    }
+
+    /// Withdraws all confirmations, or gives them again.
+    pub(super) fn set_unrepaired(&self, is_unrepaired: bool) {
+        let state = &mut *self.lock();
+        if state.held.is_unrepaired != is_unrepaired {
+            state.held.is_unrepaired = is_unrepaired;
+            state.news.sessions.extend(state.held.sessions.keys());
+        }
     }
 
     fn repair(self: &Arc<Self>) -> Result<()> {
         self.file.rebuild_if_damaged()?;
         self.file.with(|tables| {
-            if HAS_FILES && tables.record(&self.file.topic, Record::Rebuilt)?.is_some() {
+            // If the error has passed without a rebuild, the entries that readers have skipped meanwhile are there again.
+            if HAS_FILES && (self.is_unrepaired() || tables.record(&self.file.topic, Record::Rebuilt)?.is_some()) {
                 Repair { log: self, tables }.run().map_err(StoreError::of_repair)?;
             }
             Ok(())
@@ -152,9 +154,11 @@ impl Repair<'_> {
         Writer { log: self.log.clone() }.commit_with(|changes| self.tables.write(&self.log.file.topic, changes))
     }
 
-    /// The index and the values are in memory, so a topic that is open loses none of them, and needs nothing that the rebuild has salvaged.
+    /// An open topic has its index, values and named records in memory. So it loses none, and needs nothing that the rebuild has salvaged.
     fn restore_from_memory(&self) -> Result<()> {
         let Self { log, tables } = self;
+        log.records().restore(tables)?;
+        tables.restore_name(&log.file.topic, &log.key)?;
         log.downloads().load(tables)?;
         log.journal.lock().unpoisoned().named = tables.journal_id(&log.file.topic)?;
         log.lock().values.rewrite();

@@ -125,7 +125,7 @@ impl Log {
         has_skipped
     }
 
-    fn update_progress(&self, update: impl FnOnce(&mut Progress)) {
+    pub(super) fn update_progress(&self, update: impl FnOnce(&mut Progress)) {
         let state = &mut *self.lock();
         update(&mut state.progress);
         state.unwritten.progress = true;

@@ -3,7 +3,10 @@
 mod files;
 mod forgetting;
 pub(crate) mod kills;
+#[cfg(unix)]
+mod ownership;
 mod pages;
+mod stale;
 mod topics;
 mod values;
 
@@ -132,10 +135,13 @@ async fn the_first_commit_after_a_failed_recovery_succeeds() {
     let log = folder.open(50_000).await;
     settle().await;
     log.file.fail();
-    let lock = crate::store::files::database::open_alone(&folder.file()).unwrap();
+    let redo = folder.0.join("log-wal");
+    std::fs::rename(&redo, folder.0.join("aside")).unwrap();
+    std::fs::create_dir(&redo).unwrap();
     log.file.recover();
     assert!(log.file.with(|_| Ok(())).is_err());
-    drop(lock);
+    std::fs::remove_dir(&redo).unwrap();
+    std::fs::rename(folder.0.join("aside"), &redo).unwrap();
     assert!(log.add(message(author, 0)));
     let log = reopened(&folder, log).await;
     assert!(log.reader().holds(author, 0).await);

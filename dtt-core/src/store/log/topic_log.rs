@@ -4,7 +4,7 @@
 //! the index on disk lists exactly the entries on disk.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     path::Path,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
@@ -18,6 +18,7 @@ use super::{
     cursors::Runs,
     journal::Journal,
     retention::{Retention, Time},
+    unconfirmed::Unconfirmed,
     value_index::ValueIndex,
 };
 use crate::{
@@ -75,6 +76,8 @@ pub(crate) struct Log {
     pub(crate) runtime: Spawner,
     /// Limits concurrent disk reads for peers.
     pub(super) read_permits: Semaphore,
+    /// The named records that were read or written under the present lock, sealed. Locked within a use of the tables.
+    pub(super) known_records: Mutex<BTreeMap<Name, Vec<u8>>>,
     /// Oldest first.
     pub(crate) partials: Mutex<Vec<PartialRecord>>,
 }
@@ -95,6 +98,8 @@ pub(crate) struct Status {
     pub(super) commits: u64,
     /// Why the last commit failed.
     pub(crate) failure: Option<StoreError>,
+    /// Whether a write outside of the commits has failed, and the disk has not been seen to work since.
+    pub(super) has_refused_write: bool,
     pub(crate) is_closed: bool,
     /// Whether the node is suspended, and whether the writer task has acted on that.
     pub(super) suspends: bool,
@@ -136,6 +141,12 @@ pub(crate) struct Progress {
     /// How many sessions have a record. A damaged page may take both copies of a record away, and leave no trace of them.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) session_count: u64,
+    /// `None` if an earlier release has written this.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) unconfirmed: Option<Unconfirmed>,
+    /// Whether damage has taken some of that, and no `sync` has said so yet.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) has_lost_unconfirmed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -143,6 +154,8 @@ pub(crate) struct State {
     pub(crate) held: Held,
     /// The sessions of `held` that have a record in the file, or get one with the commit in progress.
     pub(super) recorded: BTreeSet<SessionId>,
+    /// Those of them for which `sync` has yet to answer.
+    pub(super) unconfirmed_sessions: BTreeSet<SessionId>,
     pub(super) runs: Runs,
     pub(super) values: ValueIndex,
     /// Its `open_ms` is the value from `loaded_ms`, when the log's clock had run for so long.
@@ -257,8 +270,26 @@ impl Log {
         if journal.is_closed() {
             return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(StoreError::suspended)));
         }
-        journal.append(&self.key, record).map_err(|error| self.error(&error.into()))?;
+        if let Err(error) = journal.append(&self.key, record) {
+            let problem = error.into();
+            self.note_refused_write(&problem);
+            return Err(self.error(&problem));
+        }
         Ok(journal)
+    }
+
+    /// Warns once, and sets `store_failing` until the writer finds that the disk works.
+    pub(super) fn note_refused_write(&self, problem: &StoreError) {
+        // A suspension is no failure, and the writer reports damage that it cannot repair.
+        if self.file.is_released() || *problem == StoreError::Damaged {
+            return;
+        }
+
+        let is_new = self.status.send_if_modified(|status| !std::mem::replace(&mut status.has_refused_write, true));
+        if is_new && !self.is_failing() {
+            tracing::warn!(target: "dtt::topic", "{}", self.error(problem));
+            self.work.notify_one();
+        }
     }
 
     /// Marks the session of a message from the journal as one that `sync` answers for.
@@ -515,7 +546,7 @@ impl Log {
     }
 
     pub(crate) fn health(&self) -> Health {
-        let is_failing = self.status.borrow().failure.is_some();
+        let is_failing = self.is_failing() || self.status.borrow().has_refused_write;
         let state = self.lock();
         let oldest = state.progress.retention.oldest_ms(self.time(&state)).map(Duration::from_millis);
         Health { bytes: state.metadata.bytes, oldest, damaged: state.damaged + state.values.damaged, is_failing }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::store::memory::value_row::{RowKey, ValueRow};
+use twox_hash::XxHash3_128;
+
+use crate::store::memory::value_row::{RowKey, RowState, ValueRow};
 
 /// The rows that the next commit writes or deletes.
 pub(super) type RowChanges = BTreeMap<RowKey, Option<ValueRow>>;
@@ -17,6 +19,8 @@ pub(super) struct ValueIndex {
     pub(super) serial: u64,
     /// What was read from the files, until the topic's table takes it.
     loaded: Vec<ValueRow>,
+    /// The XOR of the hashes of the unconfirmed rows.
+    pub(super) unconfirmed: u64,
     /// Rows that cannot be read.
     pub(super) damaged: u64,
 }
@@ -29,14 +33,19 @@ impl ValueIndex {
     pub(super) fn put(&mut self, row: ValueRow) {
         let rank = row.record.rank();
         if self.rows.get(&row.key()).is_none_or(|known| known.record.rank() <= rank) {
-            self.rows.insert(row.key(), row.clone());
+            self.insert(row.clone());
             self.unwritten.insert(row.key(), Some(row));
             self.serial += 1;
         }
     }
 
+    fn insert(&mut self, row: ValueRow) {
+        self.unconfirmed ^= hash_if_unconfirmed(&row);
+        self.unconfirmed ^= self.rows.insert(row.key(), row).as_ref().map_or(0, hash_if_unconfirmed);
+    }
+
     pub(super) fn remove(&mut self, key: RowKey) {
-        self.rows.remove(&key);
+        self.unconfirmed ^= self.rows.remove(&key).as_ref().map_or(0, hash_if_unconfirmed);
         self.unwritten.insert(key, None);
         self.serial += 1;
     }
@@ -44,7 +53,7 @@ impl ValueIndex {
     /// Adds a row that the database has.
     pub(super) fn load(&mut self, row: ValueRow) {
         if self.is_new(&row) {
-            self.rows.insert(row.key(), row.clone());
+            self.insert(row.clone());
         }
         self.loaded.push(row);
     }
@@ -80,4 +89,8 @@ impl ValueIndex {
             self.recover(row);
         }
     }
+}
+
+fn hash_if_unconfirmed(row: &ValueRow) -> u64 {
+    if row.state == RowState::Unconfirmed { XxHash3_128::oneshot(row.record.bytes()) as u64 } else { 0 }
 }

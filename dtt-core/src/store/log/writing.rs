@@ -55,12 +55,13 @@ impl Writer {
         let log = &self.log;
         let _ends = EndOnDrop(log);
         loop {
-            let Status { is_closed, is_suspended, failure, .. } = log.status.borrow().clone();
+            let Status { is_closed, is_suspended, failure, has_refused_write, .. } = log.status.borrow().clone();
             match failure {
                 _ if is_closed => return,
                 _ if is_suspended => log.work.notified().await,
                 Some(failure) if failure.is_final() => log.work.notified().await,
                 Some(_) => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
+                None if has_refused_write => drop(timeout(timers::COMMIT_BACKOFF, log.work.notified()).await),
                 None => self.idle().await,
             }
             let writer = self.clone();
@@ -134,20 +135,26 @@ impl Writer {
             true => log.status.borrow().failure.clone().map_or(Ok(()), Err),
         };
         let was = log.status.borrow().failure.clone();
+        let has_refused_write = log.status.borrow().has_refused_write;
+        let was_working = was.is_none() && !has_refused_write;
         let is_replaced = written.as_ref().is_err_and(StoreError::is_final);
         let is_newly_unrepaired = matches!(written, Err(StoreError::Unrepaired(_))) && !log.is_unrepaired();
         match &written {
-            Err(problem) if was.is_none() || is_newly_unrepaired || is_replaced && was.as_ref() != Some(problem) => {
+            Err(problem) if was_working || is_newly_unrepaired || is_replaced && was.as_ref() != Some(problem) => {
                 tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
             }
-            Ok(()) if was.is_some() => tracing::info!(target: "dtt::topic", "the log is written again"),
+            Ok(()) if has_refused_write && !log.journal.lock().unpoisoned().takes_writes() => {}
+            Ok(()) if !was_working => {
+                log.status.send_modify(|status| status.has_refused_write = false);
+                tracing::info!(target: "dtt::topic", "the log is written again");
+            }
             _ => {}
         }
         if written.is_err() {
             log.file.recover();
         }
-        if is_newly_unrepaired {
-            log.withdraw_unreadable();
+        if is_newly_unrepaired || written.is_ok() {
+            log.set_unrepaired(is_newly_unrepaired);
         }
         if is_replaced {
             // A publisher that finds the journal closed reads the reason here.
@@ -185,6 +192,7 @@ impl Writer {
             log.lock().progress_at_release = progress.ok().flatten();
             log.journal.lock().unpoisoned().close();
             log.file.release();
+            log.known_records.lock().unpoisoned().clear();
         }
     }
 
@@ -222,6 +230,7 @@ impl Writer {
             state.assert_invariants();
             let unwritten = std::mem::take(&mut state.unwritten);
             state.count_records(&unwritten);
+            state.note_unconfirmed(&unwritten.sessions);
             let changes = self.changes(state, &unwritten);
             let last = OnDisk { position: state.runs.last(), value: state.values.serial };
             (unwritten, std::mem::take(&mut state.values.unwritten), changes, last)
@@ -244,7 +253,9 @@ impl Writer {
             state.values.unwritten.extend(later);
             return Err(problem);
         }
-        self.log.journal.lock().unpoisoned().checkpoint(last);
+        if let Err(error) = self.log.journal.lock().unpoisoned().checkpoint(last) {
+            self.log.note_refused_write(&error.into());
+        }
         self.cache(unwritten);
         self.log.status.send_if_modified(|status| {
             debug_assert!(status.on_disk <= last.position, "no cursor is taken back");

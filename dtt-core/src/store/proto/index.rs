@@ -20,6 +20,9 @@ const MAX_TOMBSTONES: usize = 32;
 #[derive(Debug, Clone, Default)]
 pub struct Held {
     pub(crate) sessions: BTreeMap<SessionId, Session>,
+    /// The file is damaged, and cannot be rebuilt now. Any of these messages may be lost, so none is confirmed.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    pub(crate) is_unrepaired: bool,
 }
 
 /// The index of one session.

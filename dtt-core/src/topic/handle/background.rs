@@ -70,7 +70,13 @@ impl Topic {
 
     pub(crate) fn begin_sync(&self) -> TopicSync {
         let since = self.inner.outbound.features().map_or(0, |features| features.delivery.replica().stamp());
-        TopicSync { topic: self.clone(), since, lost: Outbox::new(), has_closed: self.state().is_none() }
+        TopicSync {
+            topic: self.clone(),
+            since,
+            lost: Outbox::new(),
+            reports_damage: false,
+            has_closed: self.state().is_none(),
+        }
     }
 
     /// Waits until other members have this node's messages and writes, before the node leaves a managed topic.
@@ -92,6 +98,8 @@ pub(crate) struct TopicSync {
     since: Stamp,
     /// The call's messages, if some of them are lost.
     lost: Outbox,
+    /// Whether the call reports that damage to the log has taken something unconfirmed.
+    reports_damage: bool,
     /// Whether the topic has closed before its part was done.
     pub(crate) has_closed: bool,
 }
@@ -113,12 +121,21 @@ impl TopicSync {
             SyncOutcome::TopicClosed => self.has_closed = true,
             _ => {}
         }
-        outcome
+
+        self.reports_damage = self.topic.own_log().is_some_and(|log| log.has_lost_unconfirmed());
+        if self.reports_damage { outcome.and(SyncOutcome::MessagesLost) } else { outcome }
     }
 
     /// No later call reports the loss. So nothing may be awaited between this and telling the program.
     fn accept_loss(&self) {
         self.note_answered(&self.lost);
+        if let Some(log) = self.damaged_log() {
+            log.set_lost_unconfirmed(false);
+        }
+    }
+
+    fn damaged_log(&self) -> Option<&Arc<Log>> {
+        self.topic.own_log().filter(|_| self.reports_damage)
     }
 
     /// Records that the program gets this outcome next. If the caller stops waiting, the next call reports it.
@@ -142,7 +159,7 @@ impl TopicSync {
 
     /// A suspended log would write them only when it resumes, which the process of a background job never does.
     fn write_receipts(&self) -> impl Future<Output = ()> + use<> {
-        let log = self.topic.own_log().filter(|_| !self.lost.is_empty()).cloned();
+        let log = self.topic.own_log().filter(|_| !self.lost.is_empty() || self.reports_damage).cloned();
         async move {
             if let Some(log) = log {
                 log.with_file(std::future::ready(())).await;
@@ -169,6 +186,9 @@ impl Drop for UnreportedLosses<'_> {
         for sync in self.0 {
             let Some(features) = sync.topic.inner.outbound.features() else { continue };
             features.delivery.update(|replica| replica.note_unanswered(&sync.lost));
+            if let Some(log) = sync.damaged_log() {
+                log.set_lost_unconfirmed(true);
+            }
             sync.topic.inner.runtime.spawn(sync.write_receipts());
         }
     }

@@ -9,6 +9,7 @@ use super::{
     subscriber::Subscriber,
 };
 use crate::{
+    disks::Has,
     program::STATE_DIR,
     redials::KEEPERS,
     scenario::{Feature, Step},
@@ -69,11 +70,32 @@ impl Model<'_> {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
 
+    /// The list is in the table `records`. files.md: after damage to that, "A topic that is not open reports a loss".
+    pub(super) fn has_damaged_list(&self, member: usize, at: Duration) -> bool {
+        self.trace.incidents.iter().any(|it| it.member == member && it.harm == Harm::List && it.at <= at)
+    }
+
+    /// guarantees.md: for `messages_lost`, "damage to the log has taken an unconfirmed value, or the index of an unconfirmed message".
+    pub(super) fn may_have_lost_unconfirmed(&self, process: usize) -> bool {
+        let own = &self.trace.processes[process];
+        let is_earlier = |other: usize| other != process && self.trace.processes[other].member == own.member;
+        let has_written = self.trace.published.values().any(|it| is_earlier(it.process))
+            || self.trace.values.writes.iter().any(|it| is_earlier(it.process));
+        has_written
+            && self
+                .incidents_until_open(process)
+                .any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
+    }
+
     /// guarantees.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
-    /// guarantees.md has an error for "Both copies of the list in a `state_dir` are damaged".
+    /// guarantees.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
+    /// "A join fails with the reason if opening needs the damaged page".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
-        error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure, Harm::Page]) > 0
+        let lacks_room =
+            error.contains("cannot be rebuilt") && self.has_full_disk(self.trace.processes[process].member);
+        lacks_room && count(&[Harm::Entry, Harm::List]) > 0
+            || error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure, Harm::Page]) > 0
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
 
@@ -110,10 +132,9 @@ impl Model<'_> {
         [at].into_iter().chain(incidents.map(|it| it.at.saturating_sub(MOMENT))).collect()
     }
 
-    /// Whether a process has flushed in this time to a file that was damaged while it was open, where no other process may find the data.
-    /// guarantees.md lists damage to side files "After a kill", when they are read, and says: "A running node also does not notice that its
-    /// log was overwritten with a copy that is so recent that the file's header has not changed since."
-    pub(super) fn has_flushed_behind_damage(&self, process: usize, time: Range<Duration>) -> bool {
+    /// Whether a process has flushed a message or a value in this time, which only damage to its open files keeps from the next process.
+    /// files.md: "A node detects damage only in what it reads, and confirms a lost message until then."
+    pub(super) fn has_flushed_behind_damage(&self, process: usize, time: Range<Duration>, has: Has<'_>) -> bool {
         let member = self.trace.processes[process].member;
         let hides_later_data = |it: &&Incident| match it.harm {
             Harm::Structure | Harm::Page => !self.is_repaired(member, time.clone()),
@@ -121,7 +142,7 @@ impl Model<'_> {
             _ => false,
         };
         let mut incidents = self.trace.harms(member).filter(|it| it.process == Some(process)).filter(hides_later_data);
-        incidents.any(|it| self.disks.has_flushed(member, time.start.max(it.at)..time.end))
+        incidents.any(|it| self.disks.had_but_for_damage(member, it.at, time.start.max(it.at)..time.end, has))
     }
 
     /// Whether a process has had the time to notice that its log was "deleted, moved or overwritten", and to tell its neighbor.
@@ -271,6 +292,7 @@ impl Model<'_> {
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(member, id, at);
         self.may_have_forgotten_any(at)
             || self.reads_harmed_log(subscriber, at)
+            || subscriber.has_cursor && self.has_damaged_list(member, at)
             || subscriber.has_cursor && self.trace.published.keys().any(is_trimmed)
             || self.may_end_partial_history(subscriber, at)
     }
@@ -323,7 +345,7 @@ impl Model<'_> {
         contacts.any(|it| both_lived.contains(&it.open.start) && since <= it.open.end)
     }
 
-    /// guarantees.md: "An answer does not wait for a keeper that another member has already failed to reach".
+    /// guarantees.md: "A keeper that another member has failed to reach gets 1 s".
     pub(super) fn has_nobody_missed(&self, keeper: usize, at: Duration) -> bool {
         let own = &self.trace.processes[keeper];
         let since = own.joined.unwrap_or(own.started) + MOMENT;
@@ -417,11 +439,6 @@ impl<'a> Model<'a> {
     /// "A leaf fetches only the keys that it writes".
     pub(super) fn has_whole_table(&self, process: usize) -> bool {
         !self.member(process).only_publishes
-    }
-
-    /// With `values.keys`: "Such a partial table is no evidence of having caught up."
-    pub(super) fn is_source_of_values(&self, process: usize) -> bool {
-        !self.member(process).has_filters()
     }
 
     /// `values` "keeps waiting if the only keeper leaves before sending its table".

@@ -20,7 +20,12 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
         let found = checks.iter().filter_map(|check| check(model, process));
         violations.extend(found.map(|it| format!("{it}: process {process}")));
     }
-    for (member, at) in model.trace.rebuilds.iter().filter(|(member, _)| !model.is_damaged(*member)) {
+    for (member, at) in model
+        .trace
+        .rebuilds
+        .iter()
+        .filter(|(member, _)| !model.is_damaged(*member) && !model.has_damaged_list(*member, Duration::MAX))
+    {
         violations.push(format!("files: a log is rebuilt at {at:?}, and nothing is damaged: member {member}"));
     }
     for call in &model.trace.operations {
@@ -138,7 +143,8 @@ fn missing_list(model: &Model<'_>, process: usize) -> Option<String> {
 fn false_alarm(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
     let may_be_torn = [Feature::PowerLoss, Feature::PowerCut, Feature::Fleets].iter().any(|it| model.scenario.has(*it));
-    let is_false = own.damage_at_start > 0 && model.is_intact(own.member) && !may_be_torn;
+    let is_intact = model.is_intact(own.member) && model.incidents_until_open(process).all(|it| it.harm != Harm::List);
+    let is_false = own.damage_at_start > 0 && is_intact && !may_be_torn;
     is_false.then(|| "files: stored_damaged rises, and nothing is damaged".to_owned())
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Range, rc::Rc, time::Duration};
 use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey, Ticket};
 
 use crate::{
-    disks::{Audit, Contents, Table},
+    disks::{Audit, Contents, Has, Table},
     machine::{Contact, Failure},
     redials::Redials,
     scenario::{Conduct, Invitation, Log, Member, Scenario, Step},
@@ -124,9 +124,9 @@ impl Audit for Run {
         Table::default()
     }
 
-    fn has_flushed(&self, member: usize, time: Range<Duration>) -> bool {
+    fn had_but_for_damage(&self, member: usize, _: Duration, time: Range<Duration>, has: Has<'_>) -> bool {
         let mut flushes = self.1.processes[member].plain.iter().map(|(seen, _)| *seen + seconds(2));
-        flushes.any(|at| time.start < at && at <= time.end)
+        flushes.any(|at| time.start < at && at <= time.end && has(&self.log(member, at), &Table::default()))
     }
 
     fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, _: Duration) -> bool {
@@ -433,6 +433,16 @@ fn a_rebuild_needs_damage_and_ends_the_confirmations_of_what_was_lost() {
     assert!(!is_false(confirming(21).with(rebuild)));
     assert!(is_false(confirming(60).with(rebuild)));
     assert_eq!(Run::correct().with_keeper().with(rebuild).violated(), ["files"]);
+}
+
+#[test]
+fn a_flush_behind_damage_stores_only_what_it_has_written() {
+    let is_false = |number| {
+        let run = Run::new(12, (0..2).map(message)).with_keeper().with_incident(11, Harm::SideFileDamaged, Some(1));
+        let run = run.calling(OperationKind::Confirm(id(number), 1), 20, Outcome::Done);
+        run.violated().contains(&"guarantee 7".to_owned())
+    };
+    assert_eq!([1, 2].map(is_false), [false, true]);
 }
 
 #[test]

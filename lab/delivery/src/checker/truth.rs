@@ -48,7 +48,7 @@ fn has_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) ->
     }
     let is_on_disk = |at| model.disks.log(process.member, at).contains(id);
     model.times_of_evidence(keeper, at).into_iter().any(is_on_disk)
-        || model.has_flushed_behind_damage(keeper, began..at)
+        || model.has_flushed_behind_damage(keeper, began..at, &|messages, _| messages.contains(id))
         || model.may_have_trimmed(process.member, id, at) && was_ever_stored(model, keeper, id, at)
 }
 
@@ -291,6 +291,9 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
     };
     let answers = earlier_syncs(model, call).filter(|it| it.process == call.process).filter(is_answer);
     let since = answers.map(|it| it.time.start).max();
+    if since.is_none() && model.may_have_lost_unconfirmed(call.process) {
+        return None;
+    }
     let is_taken = |id: &MessageId| {
         keepers(model, call).into_iter().any(|keeper| {
             let member = trace.processes[keeper].member;

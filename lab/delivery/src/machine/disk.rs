@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{
     Process,
-    file::{Change, File},
+    file::{Change, File, SECTOR},
 };
 
 /// A file's place in [`Disk::files`]. No two files ever have the same one.
@@ -35,6 +36,7 @@ pub(crate) struct Disk {
     pub(crate) flushes: Vec<(Instant, usize)>,
     /// When a rebuilt log has taken the place of a damaged one.
     pub(crate) rebuilds: Vec<Instant>,
+    pub(crate) outage: Option<Outage>,
     pub(crate) is_full: bool,
     /// Such a disk needs room to overwrite a page, too.
     pub(crate) is_copy_on_write: bool,
@@ -51,6 +53,16 @@ pub(crate) struct Disk {
     pub(crate) crash: Option<(usize, Arc<Process>)>,
 }
 
+/// A failure that damages nothing. The system's cache still has the beginning of each file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(dead_code, reason = "only scripted scenarios cause it")]
+pub(crate) enum Outage {
+    /// So many more reads fail.
+    Reads(usize),
+    /// All reads, writes and flushes fail.
+    Gone,
+}
+
 #[derive(Debug, Clone)]
 enum Name {
     File(Inode),
@@ -62,6 +74,8 @@ enum Record {
     /// `None` removes the name.
     Name(PathBuf, Option<Name>),
     Content(Inode, Change),
+    /// No process of the member has made this change.
+    Damage(Inode, Change),
 }
 
 /// Names.
@@ -158,9 +172,70 @@ impl Disk {
     /// Like `cp`, it keeps the inode of a file that exists.
     pub(crate) fn overwrite(&mut self, path: &Path, bytes: &[u8]) {
         let inode = self.find_or_create(path);
+        let earlier = std::mem::take(&mut self.files[inode].unsynced);
+        self.make_durable(inode, earlier);
+
         self.files[inode].change(Change::Resize(0));
         self.files[inode].change(Change::Write(0, bytes.to_vec()));
+        for change in std::mem::take(&mut self.files[inode].unsynced) {
+            self.damage(inode, change);
+        }
         self.sync(inode);
+    }
+
+    /// The sector with this byte loses its content, and fails each read.
+    pub(crate) fn make_unreadable(&mut self, path: &Path, offset: usize) {
+        let inode = self.inode(path).expect("the file exists");
+        let start = offset / SECTOR * SECTOR;
+        let length = SECTOR.min(self.files[inode].cached.len() - start);
+
+        self.replace_part(inode, start, vec![0; length]);
+        self.files[inode].unreadable.insert(start);
+    }
+
+    /// Gives a page the content that it had before its last change, as if the disk had lost that write.
+    pub(crate) fn make_stale(&mut self, path: &Path, page: Range<usize>) {
+        let inode = self.inode(path).expect("the file exists");
+        let present = &self.files[inode].cached[page.clone()];
+        let mut former = vec![0; page.len()];
+        let mut file = Vec::new();
+
+        for (_, record) in &self.history {
+            if let Record::Content(changed, change) | Record::Damage(changed, change) = record
+                && *changed == inode
+            {
+                change.apply(&mut file);
+                if let Some(content) = file.get(page.clone()).filter(|content| *content != present) {
+                    former.copy_from_slice(content);
+                }
+            }
+        }
+        self.replace_part(inode, page.start, former);
+    }
+
+    fn replace_part(&mut self, inode: Inode, offset: usize, bytes: Vec<u8>) {
+        self.sync(inode);
+
+        let change = Change::Write(offset, bytes);
+        change.apply(&mut self.files[inode].cached);
+        self.damage(inode, change);
+    }
+
+    fn damage(&mut self, inode: Inode, change: Change) {
+        change.apply(&mut self.files[inode].durable);
+        self.history.push((Instant::now(), Record::Damage(inode, change)));
+    }
+
+    pub(super) fn fails_read(&mut self, offset: u64) -> bool {
+        match &mut self.outage {
+            _ if offset == 0 => false,
+            None | Some(Outage::Reads(0)) => false,
+            Some(Outage::Reads(left)) => {
+                *left -= 1;
+                true
+            }
+            Some(Outage::Gone) => true,
+        }
     }
 
     pub(crate) fn flip_bit_at(&mut self, path: &Path, offset: usize) {
@@ -174,7 +249,7 @@ impl Disk {
         file.cached[offset] = change(file.cached[offset]);
         if offset < file.durable.len() {
             let change = Change::Write(offset, vec![file.cached[offset]]);
-            self.make_durable(inode, vec![change]);
+            self.damage(inode, change);
         }
     }
 
@@ -240,12 +315,24 @@ impl Disk {
 
     /// A disk with what was durable in a [`version`](Self::version), under the same names and inodes.
     pub(crate) fn durable(&self, version: usize) -> Self {
+        self.replay(version, |_| true)
+    }
+
+    /// The same, had nothing damaged the files from this time on.
+    pub(crate) fn undamaged(&self, version: usize, since: Instant) -> Self {
+        self.replay(version, |at| at < since)
+    }
+
+    fn replay(&self, version: usize, has_damage_at: impl Fn(Instant) -> bool) -> Self {
         let mut disk = Self { files: self.files.iter().map(|_| File::default()).collect(), ..Self::default() };
-        for (_, record) in &self.history[..version] {
+        for (at, record) in &self.history[..version] {
             match record {
                 Record::Name(path, Some(name)) => drop(disk.names.insert(path.clone(), name.clone())),
                 Record::Name(path, None) => drop(disk.names.remove(path)),
-                Record::Content(inode, change) => change.apply(&mut disk.files[*inode].durable),
+                Record::Damage(..) if !has_damage_at(*at) => {}
+                Record::Content(inode, change) | Record::Damage(inode, change) => {
+                    change.apply(&mut disk.files[*inode].durable)
+                }
             }
         }
         disk.files.iter_mut().for_each(|file| file.cached = file.durable.clone());

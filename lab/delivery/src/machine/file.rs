@@ -1,6 +1,8 @@
 //! The content of a file behind a page cache: what was written survives its process, and what was synced survives a loss of power.
 
-const SECTOR: usize = 512;
+use std::collections::BTreeSet;
+
+pub(super) const SECTOR: usize = 512;
 
 #[derive(Debug, Default)]
 pub(super) struct File {
@@ -8,6 +10,8 @@ pub(super) struct File {
     pub(super) durable: Vec<u8>,
     pub(super) unsynced: Vec<Change>,
     pub(super) last_write: usize,
+    /// The offsets of the sectors that fail each read. As on a real drive, writing a whole sector mends it.
+    pub(super) unreadable: BTreeSet<usize>,
 }
 
 #[derive(Debug, Clone)]
@@ -19,6 +23,10 @@ pub(super) enum Change {
 impl File {
     pub(super) fn change(&mut self, change: Change) {
         change.apply(&mut self.cached);
+        self.unreadable.retain(|sector| match &change {
+            Change::Resize(length) => sector < length,
+            Change::Write(offset, bytes) => sector < offset || sector + SECTOR > offset + bytes.len(),
+        });
         self.last_write = 0;
         self.unsynced.push(change);
     }

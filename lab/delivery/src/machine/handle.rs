@@ -10,8 +10,8 @@ use dtt_core::simulation::{BackendError, StorageBackend};
 
 use super::{
     Status,
-    disk::{Disk, Inode},
-    file::{Change, File},
+    disk::{Disk, Inode, Outage},
+    file::{Change, File, SECTOR},
     lock,
 };
 
@@ -42,6 +42,9 @@ impl Handle {
     /// Counts a change toward [`Disk::crash`]. If that is due, only `torn` is done.
     fn survive(&self, torn: impl FnOnce(&mut File)) -> Result<(), BackendError> {
         let disk = &mut *lock(&self.disk);
+        if disk.outage == Some(Outage::Gone) {
+            return Err(io_error());
+        }
         match disk.crash.as_mut() {
             Some((0, process)) => {
                 let was_alive = process.status() != Status::Killed;
@@ -58,6 +61,10 @@ impl Handle {
     }
 }
 
+fn io_error() -> BackendError {
+    io::Error::other("input/output error").into()
+}
+
 impl StorageBackend for Handle {
     fn len(&self) -> Result<u64, BackendError> {
         Ok(lock(&self.disk).file(self.inode).cached.len() as u64)
@@ -65,6 +72,10 @@ impl StorageBackend for Handle {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let disk = &mut *lock(&self.disk);
+        let sectors = offset as usize / SECTOR * SECTOR..offset as usize + out.len();
+        if disk.file(self.inode).unreadable.range(sectors).next().is_some() || disk.fails_read(offset) {
+            return Err(io_error());
+        }
         let bytes = disk.file(self.inode).cached.get(offset as usize..offset as usize + out.len());
         out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())

@@ -2,7 +2,7 @@
 
 mod audit;
 mod connection;
-mod disk;
+pub(crate) mod disk;
 mod file;
 mod handle;
 mod network;

@@ -85,7 +85,9 @@ impl World<'_> {
     pub(super) fn damage_page(&mut self, who: usize) {
         self.kill_extension(who);
         let log = self.log_file(who);
-        if pages::damage_page(&mut lock(&self.machines[who].disk), &log) {
+        let fault = pages::damage_page(&mut lock(&self.machines[who].disk), &log);
+        if let Some(fault) = fault {
+            self.network.count(fault);
             self.note_harm(who, Harm::Page);
         }
     }

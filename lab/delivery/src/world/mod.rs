@@ -3,7 +3,7 @@
 mod bugs;
 mod ending;
 mod files;
-mod pages;
+pub(crate) mod pages;
 mod processes;
 mod requests;
 mod sampling;

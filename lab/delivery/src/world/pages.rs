@@ -1,7 +1,7 @@
 //! Damages the inside of a log's file. redb reads a copy of the file to tell where its pages and rows are.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     mem::ManuallyDrop,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
@@ -17,23 +17,36 @@ use redb::{
 
 use crate::machine::{Disk, lock};
 
+/// A long campaign has to reach each.
+pub(crate) const PAGE_FAULTS: [&str; 3] = ["page_corrupt", "page_stale", "sector_unreadable"];
+
 const SECTOR: usize = 512;
 /// A page begins with its kind and its offsets. In a small one, the keys follow within so many bytes.
 const PAGE_HEAD: usize = 128;
 
-/// Damages one page that is in use, by the log's tables or by redb's own. Returns false if the file has none.
-pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> bool {
-    let Some(mut bytes) = disk.read(path).map(<[u8]>::to_vec) else { return false };
+/// Damages one page that is in use, by the log's tables or by redb's own. Returns one of [`PAGE_FAULTS`], unless the file has no page.
+pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> Option<&'static str> {
+    let mut bytes = disk.read(path)?.to_vec();
     let pages = Layout::of(&bytes).pages.into_iter().filter(|(start, length)| start + length <= bytes.len());
-    let Some((start, length)) = pages.choose(&mut rand::rng()) else { return false };
+    let (start, length) = pages.choose(&mut rand::rng())?;
+
+    let [corrupt, stale, unreadable] = PAGE_FAULTS;
     let page = &mut bytes[start..][..length];
-    match random_range(0..4) {
+    match random_range(0..8) {
         0 => page.fill(0),
         1 => rand::rng().fill_bytes(&mut page[..SECTOR]),
-        _ => page[random_range(0..PAGE_HEAD)] ^= 1 << random_range(0..8),
+        2 | 3 => page[random_range(0..PAGE_HEAD)] ^= 1 << random_range(0..8),
+        4 | 5 => {
+            disk.make_stale(path, start..start + length);
+            return Some(stale);
+        }
+        _ => {
+            disk.make_unreadable(path, start + random_range(0..length));
+            return Some(unreadable);
+        }
     }
     disk.overwrite(path, &bytes);
-    true
+    Some(corrupt)
 }
 
 /// Changes a byte in both copies of each named record, of which the access list is one. Returns false if the file has none.
@@ -58,7 +71,7 @@ struct Layout {
     /// The offset and the length of each page that is in use, without the file's header.
     pages: BTreeMap<usize, usize>,
     /// The sealed values of the named records.
-    records: Vec<Vec<u8>>,
+    records: BTreeSet<Vec<u8>>,
 }
 
 impl Layout {
@@ -87,7 +100,7 @@ impl Layout {
             for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table.name()))?.iter()? {
                 let (key, value) = row?;
                 // files.md has the layout.
-                if table.name() == "records" && matches!(key.value().first(), Some(1 | 2)) {
+                if matches!(table.name(), "records" | "copies") && matches!(key.value().first(), Some(1 | 2)) {
                     lock(layout).records.extend((!value.value().is_empty()).then(|| value.value().to_vec()));
                 }
             }

@@ -1,5 +1,7 @@
 //! Keepers whose logs have a damaged page.
 
+mod wear;
+
 use std::collections::BTreeMap;
 
 use dtt_core::{
@@ -69,52 +71,55 @@ async fn two_keepers(world: &mut World) -> (Member, Machine, Member) {
 
 #[test]
 fn after_any_page_is_zeroed_a_log_gets_all_messages_again_or_is_refused_and_left_alone() {
-    simulate(async |mut world| {
-        let (first, machine, second) = two_keepers(&mut world).await;
-        let expected = stored(&second).await;
-        second.exit().await;
-        let closed = lock(&machine.disk).backup();
-        let second = machine.meet(&first).await;
-        write(&second).await.unwrap();
-        assert!(sync(&second).await);
-        second.kill();
-        let killed = lock(&machine.disk).backup();
-        for files in [closed, killed] {
+    simulate(async |world| damage_each_page(world, zero).await);
+}
+
+async fn damage_each_page(mut world: World, damage: fn(&Machine, usize)) {
+    let (first, machine, second) = two_keepers(&mut world).await;
+    let expected = stored(&second).await;
+    second.exit().await;
+    let closed = lock(&machine.disk).backup();
+    let second = machine.meet(&first).await;
+    write(&second).await.unwrap();
+    assert!(sync(&second).await);
+    second.kill();
+    let killed = lock(&machine.disk).backup();
+    for files in [closed, killed] {
+        lock(&machine.disk).restore(&files);
+        let intact = file(&machine);
+        let mut refusals = 0;
+        for page in (0..intact.len()).step_by(PAGE).filter(|page| intact[*page..][..PAGE] != [0; PAGE]) {
             lock(&machine.disk).restore(&files);
-            let intact = file(&machine);
-            let mut refusals = 0;
-            for page in (0..intact.len()).step_by(PAGE).filter(|page| intact[*page..][..PAGE] != [0; PAGE]) {
-                lock(&machine.disk).restore(&files);
-                zero(&machine, page);
-                let damaged = lock(&machine.disk).backup();
-                let peer = machine.start().await;
-                let node = peer.node.clone();
-                let ticket = first.invitation();
-                let second = match peer.run(async move { node.join_ticket(&ticket, with_log()).await }).await {
-                    Ok(topic) => Member { peer, topic },
-                    Err(error) => {
-                        let error = error.to_string();
-                        assert!(error.starts_with("log.path") && error.contains("it is damaged"), "{page}: {error}");
-                        assert!(lock(&machine.disk).backup() == damaged, "{page}: the files have changed");
-                        peer.process.set_status(crate::machine::Status::Killed);
-                        refusals += 1;
-                        continue;
-                    }
-                };
-                stored(&second).await;
-                assert!(sync(&second).await, "{page}");
-                write(&second).await.unwrap();
-                assert_eq!(stored(&second).await[..COUNT as usize], expected, "{page}");
-                assert_eq!(local(&second), "key=value", "{page}");
-                second.exit().await;
-            }
-            assert_eq!(refusals, 3, "the header, the list of tables, and the table `dtt log`");
+            damage(&machine, page);
+            let damaged = lock(&machine.disk).backup();
+            let peer = machine.start().await;
+            let node = peer.node.clone();
+            let ticket = first.invitation();
+            let second = match peer.run(async move { node.join_ticket(&ticket, with_log()).await }).await {
+                Ok(topic) => Member { peer, topic },
+                Err(error) => {
+                    let error = error.to_string();
+                    let has_reason = error.contains("it is damaged") || page == 0 && error.contains("input/output");
+                    assert!(error.starts_with("log.path") && has_reason, "{page}: {error}");
+                    assert!(lock(&machine.disk).backup() == damaged, "{page}: the files have changed");
+                    peer.process.set_status(crate::machine::Status::Killed);
+                    refusals += 1;
+                    continue;
+                }
+            };
+            stored(&second).await;
+            assert!(sync(&second).await, "{page}");
+            write(&second).await.unwrap();
+            assert_eq!(stored(&second).await[..COUNT as usize], expected, "{page}");
+            assert_eq!(local(&second), "key=value", "{page}");
+            second.exit().await;
         }
-    });
+        assert_eq!(refusals, 2, "the header, and the list of tables");
+    }
 }
 
 #[test]
-fn a_keeper_withdraws_its_confirmations_of_lost_messages_even_without_room_for_a_rebuild() {
+fn a_keeper_withdraws_its_confirmations_of_lost_messages_and_of_all_while_it_lacks_room_for_a_rebuild() {
     simulate(async |mut world| {
         for is_full in [false, true] {
             let machine = Machine::new(&mut world);
@@ -134,6 +139,12 @@ fn a_keeper_withdraws_its_confirmations_of_lost_messages_even_without_room_for_a
             let left = BTreeMap::from_iter(stored(&keeper).await);
             assert!((COUNT - 4..COUNT).contains(&(left.len() as u32)), "{left:?}");
             sleep(seconds(5.0)).await;
+            if is_full {
+                for id in &ids {
+                    assert_eq!(confirm(&author, *id, 1).await, Err(ErrorKind::Timeout));
+                }
+                lock(&machine.disk).is_full = false;
+            }
             for (number, id) in (0..).zip(ids) {
                 assert_eq!(confirm(&author, id, 1).await.is_ok(), left.contains_key(&number), "{number}, {is_full}");
             }
@@ -213,7 +224,7 @@ fn a_running_keeper_whose_log_is_beyond_repair_confirms_nothing_and_says_so() {
         second.exit().await;
         let second = machine.meet(&first).await;
         sleep(seconds(5.0)).await;
-        for (table, page) in [("dtt log", 0), ("entries", 3)] {
+        for (table, page) in [("dtt log", 0), ("topics", 0), ("entries", 3)] {
             zero(&machine, pages_of(&machine, table)[page]);
         }
         let damaged = lock(&machine.disk).backup();

@@ -19,7 +19,7 @@ impl Index {
         let held = self.store.held(id);
         // A message that only the journal has can be sent once the disk takes it. It must not look given up.
         let unwritten = self.store.logged(id, |it| it.unwritten.without(&held).first());
-        let (confirmed, trimmed) = if self.config.publish_only() {
+        let (confirmed, trimmed) = if self.config.publish_only() || self.store.read_log(|held| held.is_unrepaired) {
             (Ranges::default(), Ranges::default())
         } else if self.has_log() {
             (self.store.durable(id), self.store.logged(id, |it| it.stored_and_trimmed()))

@@ -268,13 +268,21 @@ async fn records_outlast_trimming_deleting_a_lost_redo_log_and_one_damaged_copy(
         .value()
         .to_vec();
     assert_eq!(format, [4], "earlier releases must refuse it");
-    let copies = [Kind::Record, Kind::RecordCopy].map(|kind| tables.rows(kind, &[]).unwrap().remove(0).1);
+    let sealed = tables.rows(Kind::Record, &[]).unwrap().remove(0).1;
     drop(tables);
-    let expected = [Ok(Some(b"two".to_vec())), Err(std::io::ErrorKind::InvalidData)];
-    for (sealed, expected) in copies.iter().zip(expected) {
+    let kept = Ok(Some(b"two".to_vec()));
+    for (damaged, expected) in [
+        (&["records"][..], kept.clone()),
+        (&["copies"], kept.clone()),
+        (&["records"], kept),
+        (&["records", "copies"], Ok(None)),
+    ] {
         let mut file = fs::read(folder.file()).unwrap();
-        let places: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(sealed)).collect();
-        places.iter().for_each(|at| file[at + 25] ^= 1);
+        for table in damaged {
+            let page = pages::pages_of(&file, table)[0];
+            let at = (page..file.len()).find(|at| file[*at..].starts_with(&sealed)).unwrap();
+            file[at + 25] ^= 1;
+        }
         fs::write(folder.file(), file).unwrap();
         let log = folder.open(1).await;
         assert_eq!((get(&log, "list"), get(&log, "gone"), log.has_messages()), (expected, Ok(None), false));

@@ -10,12 +10,24 @@ use super::*;
 
 /// Each watched folder, with its content after each change.
 static WATCHED: Mutex<BTreeMap<PathBuf, Vec<Files>>> = Mutex::new(BTreeMap::new());
+/// The same, with whether its log was locked.
+static LOCKS: Mutex<BTreeMap<PathBuf, Vec<bool>>> = Mutex::new(BTreeMap::new());
 
 pub(in crate::store) fn note(path: &Path) {
     let folder = path.parent().unwrap();
     if let Some(states) = WATCHED.lock().unwrap().get_mut(folder) {
         states.push(files_in(folder));
     }
+    if let Some(locks) = LOCKS.lock().unwrap().get_mut(folder) {
+        locks.push(crate::store::disk::is_locked(&folder.join("log")).unwrap());
+    }
+}
+
+#[cfg(unix)]
+pub(super) async fn locks_during(folder: &Folder, work: impl Future) -> Vec<bool> {
+    LOCKS.lock().unwrap().insert(folder.0.clone(), Vec::new());
+    work.await;
+    LOCKS.lock().unwrap().remove(&folder.0).unwrap()
 }
 
 pub(super) async fn states_during(folder: &Folder, work: impl Future<Output = ()>) -> Vec<Files> {
@@ -58,6 +70,23 @@ async fn a_killed_log_of_a_release_is_whole_after_a_kill_at_each_write_of_its_mi
             log.close().await.unwrap();
             assert_eq!(folder.names(), ["log"], "{release}, write {number}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_log_without_copies_of_its_metadata_keeps_its_messages_when_it_loses_that_page() {
+    let folder = Folder::new("released-metadata");
+    let (root, count) = killed_topic("80433a76/data");
+    folder.restore(&released("80433a76/data", "killed.log"));
+
+    for state in ["killed", "closed"] {
+        pages::zero_page(&folder, "dtt log", 0);
+        let log = open(&folder.file(), &root).await;
+        let found = check(&log.reader()).await;
+        assert_eq!((found.messages, found.problems.len()), (count, 1), "{state}: {found:?}");
+
+        log.close().await.unwrap();
+        pages::zero_page(&folder, "copies", 0);
     }
 }
 

@@ -22,7 +22,7 @@ async fn versions(path: &Path) -> (Vec<(String, u64)>, String) {
     let rows = BTreeSet::from_iter(
         log.values().take_loaded().iter().map(|it| (it.record.key().into(), it.record.rank().version)),
     );
-    let problems = check(&log.reader()).await.problems.concat();
+    let problems = check(&log.reader()).await.problems.join("; ");
     assert_eq!(log.health().damaged > 0, !problems.is_empty());
     log.close().await.unwrap();
     (BTreeMap::from_iter(rows).into_iter().collect(), problems)
@@ -81,7 +81,10 @@ async fn a_backup_has_the_values_in_secret_and_a_damaged_one_is_reported() {
     let at = file.windows(sealed.len()).position(|it| it == sealed).unwrap();
     file[at + 50] ^= 1;
     std::fs::write(&copy, file).unwrap();
-    assert_eq!(versions(&copy).await, (vec![], "1 values cannot be read".into()));
+    assert_eq!(
+        versions(&copy).await,
+        (vec![], "1 values cannot be read; messages may be lost: its table of values and records was damaged".into())
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -158,7 +158,9 @@ fn has_stored(values: &Values<'_>, keeper: usize, write: usize, at: Duration) ->
     let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(MOMENT)));
     let is_on_disk = |at| values.covers(&model.disks.values(process.member, at), write, at);
     model.times_of_evidence(keeper, at).into_iter().any(is_on_disk)
-        || model.has_flushed_behind_damage(keeper, values.writes[write].time.start..at)
+        || model.has_flushed_behind_damage(keeper, values.writes[write].time.start..at, &|_, table| {
+            values.covers(table, write, at)
+        })
 }
 
 fn false_confirmation(

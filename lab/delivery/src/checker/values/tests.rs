@@ -6,7 +6,7 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, Role, SecretKey};
 
 use crate::{
     checker::{cost, model::Model, tests::contact},
-    disks::{Audit, Contents, Table},
+    disks::{Audit, Contents, Has, Table},
     machine::Failure,
     scenario::{Log, Member, Scenario, Step},
     trace::{Operation, OperationKind, Outcome, Process, Removal, Report, Sample, Trace},
@@ -150,7 +150,7 @@ impl Audit for Run {
         Rc::new(self.table(stored.map(|(.., write)| *write)))
     }
 
-    fn has_flushed(&self, _: usize, _: Range<Duration>) -> bool {
+    fn had_but_for_damage(&self, _: usize, _: Duration, _: Range<Duration>, _: Has<'_>) -> bool {
         false
     }
 
