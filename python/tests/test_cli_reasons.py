@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -82,6 +83,24 @@ def test_a_relay_that_refuses_is_named_once_without_its_token(shell: Shell) -> N
     assert "503" in warning
     assert "refuses this node" not in rest
     assert "sesame" not in warning + rest
+
+
+def test_a_relay_that_refuses_is_left_although_its_token_is_kept(shell: Shell) -> None:
+    class FarRelay(OverloadedRelay):
+        def do_GET(self) -> None:
+            time.sleep(0.5)
+            super().do_GET()
+
+    flags: list[str] = []
+    for handler in OverloadedRelay, FarRelay:
+        relay = shell.stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler))
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        shell.stack.callback(relay.shutdown)
+        flags += ["--relay", f"http://127.0.0.1:{relay.server_port}/?token=sesame"]
+
+    # Only a relay that the node has chosen can refuse it.
+    sub = shell.start("sub", *flags)
+    assert line_with("refuses this node", sub) != line_with("refuses this node", sub)
 
 
 @pytest.mark.skipif(not shutil.which("faketime"), reason="it needs faketime")

@@ -40,7 +40,7 @@ use crate::{
         task,
         time::{Instant, sleep, sleep_until, timeout},
     },
-    transport::{Addresses, Nat, SharedEndpoint, Tunnels, tunnels},
+    transport::{Addresses, Nat, SharedEndpoint, Tunnels, show_addresses, tunnels},
 };
 
 /// How many dials in a row one caller waits for.
@@ -399,20 +399,21 @@ impl Peers {
                 self.queue_hole_punch(Step::Introduce(peer));
             }
         }
+        let addresses = || show_addresses(self.0.addresses.dialed_at(peer));
         match if let Some(early) = early { early } else { dial.await } {
             Ok(Ok(connection)) => {
                 self.take(connection);
                 true
             }
             Ok(Err(error)) => {
-                tracing::info!(target: "dtt::node", %error, peer = %peer.fmt_short(), "a dial failed");
+                tracing::info!(target: "dtt::node", %error, addresses = addresses(), peer = %peer.fmt_short(), "a dial failed");
                 if route == DialRoute::Addresses {
                     self.with(&peer, Entry::dial_failed);
                 }
                 false
             }
             Err(_) => {
-                tracing::info!(target: "dtt::node", ?route, peer = %peer.fmt_short(), "a dial timed out");
+                tracing::info!(target: "dtt::node", ?route, addresses = addresses(), peer = %peer.fmt_short(), "a dial timed out");
                 false
             }
         }

@@ -54,7 +54,7 @@ pub(crate) use self::{
     port_mapping::{follow, ipv4_port},
     relay::RelayAccess,
     relay_fault::Fault,
-    relay_list::{RelayList, without_token},
+    relay_list::{RelayList, show_addresses, without_token},
     sockets::Canary,
     tunnels::Tunnels,
 };

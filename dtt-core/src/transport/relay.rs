@@ -38,7 +38,7 @@ pub(crate) struct RelayAccess {
 impl RelayAccess {
     /// `proxy` and `ca_file`: the values of the options.
     pub(crate) fn new(list: RelayList, proxy: Option<&str>, ca_file: Option<PathBuf>) -> Self {
-        for url in list.map().urls::<Vec<_>>().iter().filter(|url| url.path() != "/") {
+        for url in list.urls().filter(|url| url.path() != "/") {
             let origin = url.origin().ascii_serialization();
             tracing::warn!(target: "dtt::node", "relays: the path in the URL of {origin} is ignored; a relay serves /relay and /ping");
         }

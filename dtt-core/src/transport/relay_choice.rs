@@ -45,7 +45,7 @@ pub(crate) struct RelayChoice {
     demand: Arc<Notify>,
     /// Notified when a name has resolved, perhaps too late for the last round of probes.
     late_answer: Arc<Notify>,
-    /// The relays that are kept out of the map, since they refuse the node.
+    /// The relays that iroh must not choose, since they refuse the node.
     excluded: Arc<Mutex<BTreeSet<RelayUrl>>>,
 }
 
@@ -143,7 +143,7 @@ impl RelayChoice {
     }
 
     async fn probe_now(&self, endpoint: &Endpoint) {
-        if let Some(config) = self.map.relays::<Vec<_>>().pop() {
+        if let Some(config) = self.map.relays::<Vec<_>>().into_iter().rfind(|config| config.url.has_host()) {
             // Any change through the endpoint starts a round of probes.
             endpoint.insert_relay(config.url.clone(), config).await;
         }
@@ -256,15 +256,15 @@ impl RelayChoice {
         let excluded = self.excluded.lock().unpoisoned();
         for config in self.all.configs() {
             let url = config.url.clone();
+            let is_excluded = excluded.contains(&url);
             match probed {
-                _ if excluded.contains(&url) => self.map.remove(&url),
-                Probed::All => self.map.insert(url, config),
-                Probed::Home(home) if *home == url => self.map.insert(url, config),
+                Probed::All if !is_excluded => self.map.insert(url, config),
+                Probed::Home(home) if *home == url && !is_excluded => self.map.insert(url, config),
                 // To reach a peer at its own home relay, iroh takes the token from the map.
-                Probed::Home(_) if config.auth_token.is_some() => {
-                    self.map.insert(url, without_address_discovery(&config))
+                Probed::All | Probed::Home(_) if config.auth_token.is_some() => {
+                    self.map.insert(url, token_entry(&config, &excluded))
                 }
-                Probed::Home(_) | Probed::Nothing => self.map.remove(&url),
+                Probed::All | Probed::Home(_) | Probed::Nothing => self.map.remove(&url),
             };
         }
     }
@@ -272,9 +272,9 @@ impl RelayChoice {
     /// A dial needs the tokens at once. iroh would keep a relay's connection without its token for as long as the relay is dialed.
     fn prepare_dial(&self) {
         let excluded = self.excluded.lock().unpoisoned();
-        for config in self.all.configs().filter(|config| !excluded.contains(&config.url)) {
+        for config in self.all.configs() {
             if config.auth_token.is_some() && !self.map.contains(&config.url) {
-                self.map.insert(config.url.clone(), without_address_discovery(&config));
+                self.map.insert(config.url.clone(), token_entry(&config, &excluded));
             }
         }
         self.refresh_addresses();
@@ -311,6 +311,18 @@ async fn discovered(endpoint: &Endpoint, external: Option<SocketAddr>) -> Vec<So
         }
     }
     discovered
+}
+
+/// The entry of a relay that is in the map for its token's sake.
+///
+/// iroh finds a token by the map's key, but probes the URL in the entry (iroh 1.4, `start_active_relay` and `run_https_probe`). A URL without
+/// a host fails each probe before anything is sent, so an excluded relay can be dialed, and still is not chosen.
+fn token_entry(config: &RelayConfig, excluded: &BTreeSet<RelayUrl>) -> Arc<RelayConfig> {
+    let mut entry = without_address_discovery(config);
+    if excluded.contains(&config.url) {
+        Arc::make_mut(&mut entry).url = "excluded:".parse().expect("a scheme alone is a URL");
+    }
+    entry
 }
 
 pub(super) fn without_address_discovery(config: &RelayConfig) -> Arc<RelayConfig> {
@@ -418,7 +430,8 @@ mod tests {
     async fn a_refusing_relay_is_left_out_for_a_while_and_a_late_name_starts_probes() {
         let url = |host: &str| format!("https://{host}").parse::<RelayUrl>().unwrap();
         let choice = RelayChoice::new(["a/?token=old", "b/?token=new"].map(url).into_iter().collect());
-        let offered = || -> String { choice.map.urls::<Vec<_>>().iter().filter_map(|url| url.host_str()).collect() };
+        let offered =
+            || -> String { choice.map.relays::<Vec<_>>().iter().filter_map(|it| it.url.host_str()).collect() };
         let at = |host| Situation { home: Some(url(host)), ..Situation::default() };
         let refused = |host, refusal| Situation { refusal: Some((url(host), refusal)), ..Situation::default() };
         let (changes, mut situations) = tokio::sync::mpsc::unbounded_channel();
@@ -452,6 +465,11 @@ mod tests {
                 assert_eq!(last_round.take(), probed, "step {step}");
                 choice.prepare_dial();
                 assert_eq!(offered(), dialed, "step {step}");
+
+                // iroh reads the token only after the dial has begun, when the map may have been filled again.
+                tokio::task::yield_now().await;
+                let tokens = ["a", "b"].map(|host| choice.map.get(&url(host))?.auth_token.clone());
+                assert_eq!(tokens, [Some("old".into()), Some("new".into())], "step {step}");
             }
             choice.late_answer().notify_one();
             sleep(Duration::from_secs(1)).await;

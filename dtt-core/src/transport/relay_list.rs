@@ -31,8 +31,8 @@ impl Relay {
         let quic = (url.scheme() == "https").then(Default::default);
         // The relay reads only visible ASCII from a header. Another token has to stay in the URL.
         let for_iroh = match token(&url).filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic())) {
-            Some(token) => RelayConfig::new(url_without_token(&url), quic).with_auth_token(token),
-            None => RelayConfig::new(url.clone(), quic),
+            Some(token) => RelayConfig::new(bare(&url), quic).with_auth_token(token),
+            None => RelayConfig::new(without_path(&url), quic),
         };
         Self { url, for_iroh: Arc::new(for_iroh), probe_key: OnceLock::new() }
     }
@@ -53,6 +53,11 @@ impl fmt::Debug for RelayList {
 impl RelayList {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The relays as the option has them.
+    pub(super) fn urls(&self) -> impl Iterator<Item = &RelayUrl> {
+        self.0.iter().map(|relay| &relay.url)
     }
 
     /// The relays as iroh gets them.
@@ -79,9 +84,8 @@ impl RelayList {
     /// take it for a second relay.
     pub(crate) fn for_iroh(&self, address: TransportAddr) -> TransportAddr {
         let TransportAddr::Relay(url) = &address else { return address };
-        let bare = url_without_token(url);
-        let own = self.0.iter().rfind(|relay| token(&relay.url).is_some() && url_without_token(&relay.url) == bare);
-        own.map_or(address, |relay| TransportAddr::Relay(relay.for_iroh.url.clone()))
+        let own = self.0.iter().rfind(|relay| token(&relay.url).is_some() && bare(&relay.url) == bare(url));
+        TransportAddr::Relay(own.map_or_else(|| without_path(url), |relay| relay.for_iroh.url.clone()))
     }
 
     /// The node's address as iroh reports it, with the relay's token for the members of its topics.
@@ -102,9 +106,43 @@ pub(crate) fn without_token(address: TransportAddr) -> TransportAddr {
     }
 }
 
+/// Some addresses as text for people. A relay is named by its origin, which has no token.
+pub(crate) fn show_addresses(addresses: impl IntoIterator<Item = TransportAddr>) -> String {
+    const MAX_SHOWN: usize = 8;
+
+    let mut shown = Vec::new();
+    for address in addresses {
+        let text = match address {
+            TransportAddr::Ip(address) => address.to_string(),
+            TransportAddr::Relay(url) => url.origin().ascii_serialization(),
+            _ => continue,
+        };
+        if shown.contains(&text) {
+            continue;
+        }
+        if shown.len() == MAX_SHOWN {
+            return format!("{} and more", shown.join(" "));
+        }
+        shown.push(text);
+    }
+
+    if shown.is_empty() { "none".to_owned() } else { shown.join(" ") }
+}
+
 /// The first one counts, as it does for the relay.
 fn token(url: &RelayUrl) -> Option<String> {
     url.query_pairs().find(|(name, _)| name == "token").map(|(_, token)| token.into_owned())
+}
+
+/// iroh never sends the path, but takes URLs that differ in it for two relays, and connects to both with one key.
+fn without_path(url: &RelayUrl) -> RelayUrl {
+    let mut url = Url::clone(url);
+    url.set_path("/");
+    url.into()
+}
+
+fn bare(url: &RelayUrl) -> RelayUrl {
+    without_path(&url_without_token(url))
 }
 
 fn url_without_token(url: &RelayUrl) -> RelayUrl {
@@ -132,6 +170,16 @@ mod tests {
     }
 
     #[test]
+    fn eight_addresses_are_shown_without_tokens() {
+        assert_eq!(show_addresses([]), "none");
+        assert_eq!(show_addresses(["https://a/?token=sesame", "https://a/"].map(relay)), "https://a");
+
+        let ports = |last| (1..=last).map(|port| TransportAddr::Ip(([192, 0, 2, 1], port).into()));
+        assert!(show_addresses(ports(8)).ends_with(" 192.0.2.1:8"));
+        assert!(show_addresses(ports(9)).ends_with(" 192.0.2.1:8 and more"));
+    }
+
+    #[test]
     fn plain_http_relays_are_not_asked_for_quic() {
         let list = list(&["http://relay.example:3340", "https://relay.example"]);
         assert_eq!(list.configs().map(|config| config.quic.is_some()).collect::<Vec<_>>(), [false, true]);
@@ -144,6 +192,8 @@ mod tests {
             ("https://a/?token=sesame", "https://a/", Some("sesame"), "https://a/"),
             ("https://a/?b=1&token=se%2Bsame&token=2", "https://a/?b=1", Some("se+same"), "https://a/?b=1"),
             ("https://a/?token=s%C3%A9same", "https://a/?token=s%C3%A9same", None, "https://a/"),
+            ("https://a/relay", "https://a/", None, "https://a/relay"),
+            ("https://a/relay?token=sesame", "https://a/", Some("sesame"), "https://a/relay"),
             ("https://a/?b", "https://a/?b", None, "https://a/?b"),
         ] {
             let list = list(&[given]);
