@@ -23,7 +23,7 @@ def test_each_router_and_relay_is_tried(testnet: dtt.Testnet) -> None:
     report = json.loads(done.stdout)
     works = {(check["name"], check["target"]): check["works"] for check in report["checks"]}
     assert works[("udp", None)] and works[("dht", None)] and works[("router", living)]
-    assert (works[("router", dead)], works[("relay", relay)], works[("port_mapping", None)]) == (False, False, None)
+    assert (works[("router", dead)], works[("relay", relay)], works[("port_mapping", None)]) == (None, False, None)
     assert all((check["advice"] is not None) == (check["works"] is False) for check in report["checks"])
     assert report["version"] == dtt.__version__ and "sesame" not in done.stdout
 
@@ -33,6 +33,14 @@ def test_without_a_dht_it_fails_and_says_what_to_do() -> None:
     assert done.returncode == 1
     assert "FAIL  udp: no router answers\n      to do: allow outbound UDP" in done.stdout
     assert "-     relay: turned off" in done.stdout
+
+
+def test_nothing_harmless_fails(testnet: dtt.Testnet) -> None:
+    for flags in [], ["--no-internet"]:
+        done = dtt_command("doctor", "--bootstrap", testnet.bootstrap[0], *flags, DTT_CONFIG=PATIENT)
+        assert (done.returncode, done.stderr) == (0, ""), done.stdout
+        assert "FAIL" not in done.stdout and " UTC" in done.stdout
+        assert (testnet.bootstrap[0] in done.stdout) == (not flags)
 
 
 def test_wrong_options_are_named_and_passwords_are_not_shown(tmp_path: Path) -> None:

@@ -1,16 +1,21 @@
 //! Explains why a topic has no neighbor.
 
+use std::fmt;
+
+use iroh::{EndpointId, TransportAddr};
 use time::OffsetDateTime;
 
 use super::{
+    context::Context,
     environment::{Machine, Relay},
     search::{Near, Summary},
 };
 use crate::{
-    base::platform::HAS_UDP,
+    base::{clock::unix_seconds, platform::HAS_UDP},
     dht::{DhtFault, gateway},
     gossip::MAX_LEAVES,
     stats::TopicStats,
+    transport::show_addresses,
 };
 
 /// The evidence about an isolated topic.
@@ -43,16 +48,70 @@ pub(super) struct Evidence {
     pub(super) clock: Option<String>,
     /// Whether the name or the secret has letters that Unicode writes in two ways.
     pub(super) has_accents: bool,
+    /// Whether the ticket names members, and none of them is connected.
+    pub(super) is_ticket_unreachable: bool,
+    pub(super) details: Option<Details>,
+}
+
+/// What two people can compare if their nodes do not meet.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Details {
+    short_id: String,
+    unix_seconds: u64,
+    bound: Vec<TransportAddr>,
+    own: Vec<TransportAddr>,
+    dialed: Vec<TransportAddr>,
+}
+
+impl Details {
+    pub(super) fn now(context: &Context, dialed: impl IntoIterator<Item = EndpointId>) -> Self {
+        let short_id = data_encoding::HEXLOWER.encode(&context.topic_id().hash()[..5]);
+        let mut details = Self { short_id, unix_seconds: unix_seconds(), ..Self::default() };
+
+        if let Some(addresses) = &context.addresses {
+            details.bound = addresses.endpoint().bound_sockets().into_iter().map(TransportAddr::Ip).collect();
+            details.own = addresses.endpoint().addr().addrs.into_iter().collect();
+            details.dialed = dialed.into_iter().flat_map(|peer| addresses.dialed_at(peer)).collect();
+        }
+
+        details
+    }
+
+    fn has_dialed_only_this_machine(&self) -> bool {
+        let ip = |address: &TransportAddr| match address {
+            TransportAddr::Ip(address) => Some(address.ip()),
+            _ => None,
+        };
+        let own: Vec<_> = self.own.iter().filter_map(ip).collect();
+        !self.dialed.is_empty() && self.dialed.iter().all(|address| ip(address).is_some_and(|ip| own.contains(&ip)))
+    }
+}
+
+impl fmt::Display for Details {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [bound, own, dialed] = [&self.bound, &self.own, &self.dialed].map(|list| show_addresses(list.clone()));
+        write!(f, "topic {} at {}, ", self.short_id, show_date(self.unix_seconds))?;
+        write!(f, "bound: {bound}, own addresses: {own}, dialed: {dialed}")
+    }
 }
 
 /// Names and secrets are compared by their bytes. Text that was joined by its bytes once has to find the same topic again.
 const ACCENTS: &str = "; a letter like é can be one character or two, and each way is another topic";
 
+/// Why the DHT may have no record of a member.
+const NOT_THERE: &str =
+    "there is none yet, or it uses another topic name or secret, another ticket, or no DHT, as with --no-internet";
+
 /// One sentence for an error text.
 pub(super) fn explain_isolation(evidence: &Evidence) -> String {
-    match &evidence.machine.interfaces_fault {
+    let cause = match &evidence.machine.interfaces_fault {
         Some(fault) => format!("{fault}; {}", main_cause(evidence)),
         None => main_cause(evidence),
+    };
+
+    match &evidence.details {
+        Some(details) if !evidence.paused => format!("{cause} ({details})"),
+        _ => cause,
     }
 }
 
@@ -82,12 +141,16 @@ fn main_cause(evidence: &Evidence) -> String {
     if let Some(fault) = gateway::fault().filter(|_| evidence.search.records == 0) {
         return fault;
     }
-    let progress = match evidence.near {
+    let mut progress = match evidence.near {
         // Members on the local network are the most promising.
         Some(near) if near.seen > 0 => near.to_string(),
         Some(_) => format!("no member was seen on the local network; {}", why_not_by_dht(evidence)),
         None => why_not_by_dht(evidence),
     };
+    if HAS_UDP && evidence.is_ticket_unreachable && !evidence.search.has_unanswered_join {
+        progress +=
+            "; no member in the ticket was reached: it may have stopped or moved, or a firewall closes its UDP port";
+    }
     if !has_reached_non_member(evidence) {
         return progress;
     }
@@ -100,7 +163,7 @@ fn main_cause(evidence: &Evidence) -> String {
 
 /// Tags and proofs of membership depend on the time, so a member with another clock looks like a node of another topic.
 fn has_reached_non_member(evidence: &Evidence) -> bool {
-    let has_found_member = evidence.search.records > 0 || evidence.near.is_some_and(|near| near.seen > 0);
+    let has_found_member = evidence.search.shows_members() || evidence.near.is_some_and(|near| near.seen > 0);
     evidence.search.has_unanswered_join || evidence.has_seen_any_node && !has_found_member
 }
 
@@ -113,7 +176,7 @@ fn why_no_member(evidence: &Evidence) -> String {
     )
 }
 
-fn show_date(unix_seconds: u64) -> String {
+pub(crate) fn show_date(unix_seconds: u64) -> String {
     match unix_seconds.try_into().map(OffsetDateTime::from_unix_timestamp) {
         Ok(Ok(time)) => format!("{} {:02}:{:02} UTC", time.date(), time.hour(), time.minute()),
         _ => format!("{unix_seconds} s since 1970"),
@@ -124,13 +187,20 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
     let Evidence { stats, search, clock, machine, .. } = evidence;
     let refused = stats.records_refused;
     let accents = if evidence.has_accents { ACCENTS } else { "" };
-    if search.records > 0 {
+    if search.shows_members() {
         format!("{}; {search}{}", search.records(), relay_would_help(evidence))
+    } else if search.records > 0 {
+        let clock = clock.as_ref().map(|clock| format!("{clock}; ")).unwrap_or_default();
+        format!(
+            "{clock}no other member has answered ({NOT_THERE}{accents}); the DHT's records may be those of earlier runs; {}; {search}{}",
+            search.records(),
+            relay_would_help(evidence)
+        )
     } else if search.dials > 0 && evidence.dht_answers {
         let relay = relay_would_help(evidence);
         format!("no record of another member was found now; the nodes in earlier records were dialed: {search}{relay}")
     } else if let Some(clock) = clock {
-        format!("no record of another member was found for this minute, but {clock}")
+        format!("no record of another member was found for this minute ({NOT_THERE}{accents}), but {clock}")
     } else if refused.sealed > 0 {
         let sealed = refused.sealed;
         format!(
@@ -141,7 +211,7 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
         format!("values found: {}, but no valid record of this topic and minute", refused.total())
     } else if evidence.has_no_dht {
         "this node has no bootstrap nodes (option dht.bootstrap, or --no-internet), and no member from a ticket or an earlier run \
-         has answered".into()
+         has answered; one on another subnet is found only by a ticket with its addresses".into()
     } else if let Some(ignored) = machine.ignored {
         format!(
             "no record of another member was found, and many DHT nodes ignore this machine, since its address {ignored} is in \
@@ -150,10 +220,7 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
     } else if let Some(trouble @ (DhtFault::Blocked | DhtFault::Ignored)) = evidence.trouble {
         format!("no record of another member was found, and {trouble}")
     } else if evidence.dht_answers {
-        format!(
-            "the DHT answers, but no record of another member was found (there is none yet, or it uses another topic name \
-             or secret{accents})"
-        )
+        format!("the DHT answers, but no record of another member was found ({NOT_THERE}{accents})")
     } else if machine.has_no_ipv4 {
         "this machine has no IPv4 address, and no DHT node answers over IPv6; join by a ticket with addresses, or find members \
          on the local network (option lan)"
@@ -166,7 +233,7 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
         };
         format!(
             "no DHT node answered during the wait (lookups begun: {begun}, unanswered: {unanswered}); check the network \
-             and the bootstrap nodes{ticket}"
+             and the bootstrap nodes, and whether a firewall blocks UDP{ticket}"
         )
     }
 }
@@ -183,6 +250,7 @@ fn relay_would_help(evidence: &Evidence) -> &'static str {
             "; this node is behind a symmetric NAT, so it needs a relay to meet another node behind a router, and it uses none \
              (option relays)"
         }
+        _ if evidence.details.as_ref().is_some_and(Details::has_dialed_only_this_machine) => "",
         Relay::Off => "; two nodes behind routers may need a relay to meet, and this node uses none (option relays)",
         Relay::NotReached => "; two nodes behind routers may need a relay to meet, and this node has reached none",
         Relay::Connected | Relay::Unknown => "",
@@ -206,8 +274,9 @@ mod tests {
         assert!(why(&evidence, true).starts_with("the DHT answers, but no record of another member"));
         let accented = why(&Evidence { has_accents: true, ..evidence.clone() }, true);
         assert!(
-            accented
-                .ends_with("or secret; a letter like é can be one character or two, and each way is another topic)")
+            accented.ends_with(
+                "--no-internet; a letter like é can be one character or two, and each way is another topic)"
+            )
         );
         evidence.stats.records_refused.minute = 2;
         assert!(why(&evidence, true).starts_with("values found: 2, but no valid record"));
@@ -215,7 +284,10 @@ mod tests {
         // A value shows that some node answered, even while its lookup is still in progress.
         assert!(why(&evidence, false).starts_with("values found: 3, but none opens with this secret"));
         evidence.clock = Some("it is late".into());
-        assert_eq!(why(&evidence, true), "no record of another member was found for this minute, but it is late");
+        assert_eq!(
+            why(&evidence, true),
+            format!("no record of another member was found for this minute ({NOT_THERE}), but it is late")
+        );
         (evidence.search.dials, evidence.search.dialed) = (1, 1);
         assert!(
             why(&evidence, true).ends_with("in earlier records were dialed: 1 dial to 1 node: 1 has not answered yet")
@@ -229,6 +301,35 @@ mod tests {
         assert!(why(&evidence, true).starts_with("another process uses this node's key"));
         evidence.paused = true;
         assert!(why(&evidence, true).starts_with("the node is paused"));
+    }
+
+    #[test]
+    fn the_record_of_an_earlier_run_rules_out_no_cause() {
+        let at = |host, port| vec![TransportAddr::Ip(([192, 0, 2, host], port).into())];
+        let mut evidence = Evidence {
+            search: Summary {
+                records: 1,
+                publishers: 1,
+                isolated: 1,
+                dials: 1,
+                dialed: 1,
+                not_reached: 1,
+                ..Summary::default()
+            },
+            machine: Machine { relay: Relay::Off, ..Machine::default() },
+            clock: Some("it is late".into()),
+            details: Some(Details { own: at(1, 2), dialed: at(1, 1), ..Details::default() }),
+            ..Evidence::default()
+        };
+        let why = explain_isolation(&evidence);
+        assert!(why.starts_with("it is late; ") && why.contains(NOT_THERE) && !why.contains("routers"), "{why}");
+
+        evidence.details.as_mut().unwrap().dialed = at(2, 1);
+        let why = explain_isolation(&evidence);
+        assert!(why.contains(NOT_THERE) && why.contains("routers") && why.ends_with("dialed: 192.0.2.2:1)"), "{why}");
+
+        evidence.search.isolated = 0;
+        assert!(explain_isolation(&evidence).starts_with("records found: 1"), "its publisher has met somebody");
     }
 
     #[test]

@@ -50,6 +50,7 @@ pub(crate) use self::{
     connector::Connector,
     context::Context,
     driver::DiscoveryDriver,
+    isolation::show_date,
     keys::{KeySchedule, Keys, SlotItem, SlotKeys},
     proto::{MessageHash, TopicState},
     service::{Discovery, RedialPolicy},

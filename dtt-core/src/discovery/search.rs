@@ -1,7 +1,7 @@
 //! The progress of the search for a first neighbor, for timeout errors.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
     fmt,
     sync::{Mutex, MutexGuard},
 };
@@ -93,6 +93,12 @@ impl Search {
         Near { seen: near.len(), not_reached: count(Outcome::NotReached), not_answered: count(Outcome::NotAnswered) }
     }
 
+    /// The nodes from records and from the local network that were dialed, in a stable order.
+    pub(super) fn dialed_peers(&self) -> BTreeSet<EndpointId> {
+        let inner = self.lock();
+        inner.dialed.keys().chain(inner.near.keys()).copied().collect()
+    }
+
     pub(super) fn summary(&self) -> Summary {
         let inner = self.lock();
         let publishers: HashSet<&PeerId> = inner.records.keys().map(|(_, publisher)| publisher).collect();
@@ -133,6 +139,12 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
+    /// Whether the records show that others have this topic and this clock. One whose publisher had no neighbor and cannot be reached
+    /// does not: an earlier run of this program, with the same mistake and another key, leaves such a record.
+    pub(super) fn shows_members(&self) -> bool {
+        self.records > 0 && (self.isolated < self.publishers || self.not_answered > 0)
+    }
+
     /// What was found, as text.
     pub(crate) fn records(&self) -> String {
         let publishers = counted(self.publishers, "node");

@@ -14,7 +14,7 @@ use super::{
     clock_skew::ClockSkew,
     context::Context,
     environment::Machine,
-    isolation::{Evidence, explain_isolation},
+    isolation::{Details, Evidence, explain_isolation},
     joins::Joins,
     samples::Samples,
     search::{Outcome, Search},
@@ -23,6 +23,7 @@ use crate::{
     base::{
         clock::unix_seconds,
         error::{Error, Result},
+        platform::HAS_UDP,
         task,
         time::{Instant, sleep, timeout},
     },
@@ -61,6 +62,7 @@ pub(crate) struct Discovery {
 
 impl Discovery {
     pub(crate) fn new(context: Context, membership: Arc<Membership>, counters: Arc<TopicCounters>) -> Self {
+        tracing::info!(target: "dtt::topic", "joining {}", Details::now(&context, []));
         Self {
             context,
             samples: Samples::default(),
@@ -87,6 +89,18 @@ impl Discovery {
     /// The members in the ticket. If that names none, those of the first call of `join_peers` take their place.
     pub(super) fn ticket_members(&self) -> &[EndpointAddr] {
         self.ticket_members.get().map_or(&[], Vec::as_slice)
+    }
+
+    fn details(&self) -> Details {
+        let named = self.ticket_members().iter().map(|member| member.id);
+        let cached = self.context.known_peers.newest_first().into_iter().map(|peer| peer.id);
+        Details::now(&self.context, named.chain(self.search.dialed_peers()).chain(cached))
+    }
+
+    fn is_ticket_unreachable(&self) -> bool {
+        let Some(connector) = &self.context.connector else { return false };
+        let members = self.ticket_members();
+        !members.is_empty() && !members.iter().any(|member| connector.is_connected(&member.id))
     }
 
     /// Joins peers that the program names. Unanswered joins are repeated until `token` is canceled.
@@ -192,7 +206,7 @@ impl Discovery {
     ) -> Result<()> {
         let (since, context) = (Instant::now(), &self.context);
         let this = self.clone();
-        let finds_nobody = move || !this.context.mode.is_paused() && this.search.summary().records == 0;
+        let finds_nobody = move || !this.context.mode.is_paused() && !this.search.summary().shows_members();
         let _look =
             self.clock_skew.scan(limit, self.counters.clone(), finds_nobody, context.me(), &context.dht, &context.keys);
         let mut fault = None;
@@ -218,6 +232,9 @@ impl Discovery {
         // A DHT server knows itself.
         let has_no_dht = bootstrap.is_some_and(<[String]>::is_empty) && context.dht.nodes(2).await.len() < 2;
         let why = explain_isolation(&Evidence {
+            // A page has no address, and `bindings/web/lib/network.ts` appends to the end of the cause.
+            details: HAS_UDP.then(|| self.details()),
+            is_ticket_unreachable: self.is_ticket_unreachable(),
             stats,
             clock,
             has_no_dht,

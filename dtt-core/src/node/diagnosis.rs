@@ -16,6 +16,7 @@ use iroh::{Endpoint, RelayConfig, RelayMode, Watcher, endpoint::PortmapperConfig
 use super::{config::NodeConfig, timers};
 use crate::{
     base::{
+        clock::unix_seconds,
         error::{Error, Result},
         platform::UdpSocket,
         random,
@@ -23,6 +24,7 @@ use crate::{
     },
     config::DhtConfig,
     dht::{BootstrapNodes, Dht, ExternalAddress, MAX_PACKET, Ping, ROUTERS},
+    discovery::show_date,
     transport::{Fault, RelayAccess, address_ranking, follow, ipv4_port, platform},
 };
 
@@ -30,11 +32,11 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Check {
-    /// What was tried: `udp`, `router`, `dht`, `nat`, `ipv6`, `port_mapping` or `relay`.
+    /// What was tried: `udp`, `router`, `dht`, `nat`, `ipv6`, `port_mapping`, `relay`, `addresses` or `clock`.
     pub name: &'static str,
     /// Which router or relay. It has no token.
     pub target: Option<String>,
-    /// Whether it works; `None` if it is turned off or cannot be known.
+    /// Whether it works; `None` if it is turned off, cannot be known, or fails without harm.
     pub works: Option<bool>,
     /// What was seen.
     pub detail: String,
@@ -108,7 +110,42 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
     checks.push(port_mapping(maps, mapped.ok().flatten()));
     checks.extend(relays.is_empty().then(|| Check::new("relay", None, "turned off (relays)")));
     checks.extend(relays);
+    checks.push(addresses(&own));
+    checks.push(clock());
+    excuse_harmless(&mut checks);
     checks
+}
+
+/// A failure that keeps no members apart would distract from the cause.
+fn excuse_harmless(checks: &mut [Check]) {
+    let has = |name, works| checks.iter().any(|check| check.name == name && check.works == Some(works));
+    let harmless =
+        [("router", has("router", true)), ("port_mapping", !has("nat", false)), ("nat", has("port_mapping", true))];
+
+    for check in checks {
+        if check.works == Some(false) && harmless.contains(&(check.name, true)) {
+            check.works = None;
+            check.advice = None;
+        }
+    }
+}
+
+fn addresses(own: &[SocketAddr]) -> Check {
+    if let Some(fault) = platform::interfaces_fault() {
+        return Check::fails("addresses", fault, "let the process list the network interfaces");
+    }
+
+    let ips: Vec<_> = own.iter().map(SocketAddr::ip).filter(|ip| !ip.is_loopback()).map(|ip| ip.to_string()).collect();
+    if ips.is_empty() {
+        Check::new("addresses", None, "only loopback, so only members on this machine can be reached")
+    } else {
+        Check::new("addresses", Some(true), ips.join(" "))
+    }
+}
+
+fn clock() -> Check {
+    let now = show_date(unix_seconds());
+    Check::new("clock", None, format!("{now}; the clocks of members have to agree within 15 minutes"))
 }
 
 /// The addresses of a router, one of each family, and the round trips to those that answer.
@@ -185,16 +222,17 @@ fn nat(outside: Option<ExternalAddress>, forwarded_port: Option<u16>) -> Check {
     }
 }
 
+/// It never fails: IPv4 is enough, and if that fails too, `udp` says so.
 fn ipv6(own: &[SocketAddr], routers: &[Answers]) -> Check {
     let asked: Vec<_> = routers.iter().flatten().filter(|(address, _)| address.is_ipv6()).collect();
     if asked.iter().any(|(_, time)| time.is_some()) {
         Check::new("ipv6", Some(true), "a router answers over IPv6")
     } else if !own.iter().any(|address| address.is_ipv6() && address_ranking::is_global(address.ip())) {
-        Check::fails("ipv6", "this machine has no global address", "nothing, if IPv4 works")
+        Check::new("ipv6", None, "this machine has no global address")
     } else if asked.is_empty() {
         Check::new("ipv6", None, "this machine has a global address, but no router has one to try it with")
     } else {
-        Check::fails("ipv6", "no router answers over IPv6", "allow outbound UDP over IPv6")
+        Check::new("ipv6", None, "no router answers over IPv6")
     }
 }
 
@@ -235,6 +273,21 @@ async fn relay(access: &RelayAccess, endpoint: &Endpoint, relay: Arc<RelayConfig
 mod tests {
     use super::*;
     use crate::node::{config::Relays, testnet::Testnet};
+
+    #[test]
+    fn a_missing_port_mapping_fails_only_behind_a_symmetric_nat() {
+        let outside = SocketAddr::from(([192, 0, 2, 1], 7));
+        for (is_symmetric, mapped, expected) in [
+            (false, None, [Some(true), None]),
+            (true, None, [Some(false), Some(false)]),
+            (true, Some(outside), [None, Some(true)]),
+        ] {
+            let seen = ExternalAddress { ip: outside.ip(), is_symmetric };
+            let mut checks = [nat(Some(seen), None), port_mapping(true, mapped)];
+            excuse_harmless(&mut checks);
+            assert_eq!(checks.map(|check| check.works), expected);
+        }
+    }
 
     #[tokio::test]
     async fn the_checks_end_in_time_if_nothing_answers() {

@@ -411,5 +411,6 @@ reached. The output has this machine's public address, and no secret."""
     parser = _options.command(commands, "doctor", description, "dtt doctor --json")
     _options.add_network(parser, relay=False)
     _options.add_relay(parser)
+    _options.add_no_internet(parser)
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.set_defaults(run=_runs("doctor"), hint="")

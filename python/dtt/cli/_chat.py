@@ -27,6 +27,7 @@ from dtt.cli import (
     _health,
     _history,
     _input,
+    _isolation,
     _messages,
     _old,
     _options,
@@ -109,6 +110,10 @@ async def _chat(options: argparse.Namespace) -> int:
         holder.offer(node, [_health.Served(_session.label(name), topic, log)])
         earlier = _options.HISTORY if options.history is None else options.history
         events = _history.events(node.id, topic, earlier, started)
+        if options.json:
+            _isolation.log_reasons(topic)
+        else:
+            _isolation.report_reasons(topic, lambda reason: print(f"* {reason}", flush=True))
         all_sent = True
         try:
             if options.json:

@@ -8,15 +8,22 @@ import json
 
 import dtt
 from dtt import _dtt, _wait
-from dtt.cli import _options
+from dtt.cli import _offline, _options
 from dtt.cli._peek import printable
 
 MARKS = {True: "ok", False: "FAIL", None: "-"}
 
+#: No check of one machine finds another ticket, another clock or the other side's firewall.
+NEXT_STEP = "If members still do not meet, run both with -v, and compare their topic ids, times and addresses."
+
 
 def run(options: argparse.Namespace) -> int:
-    """Prints each check. Returns 0 if a node could find others through the DHT."""
-    checks = asyncio.run(_wait.result(_dtt.diagnose(_options.network(options))))
+    """Prints each check. Returns 0 if a node could find others through the DHT, or is to do without it."""
+    config = _options.network(options)
+    if options.no_internet:
+        config = _offline.without_internet(config)
+
+    checks = asyncio.run(_wait.result(_dtt.diagnose(config)))
     if options.json:
         keys = ("name", "target", "works", "detail", "advice")
         found = [dict(zip(keys, check, strict=True)) for check in checks]
@@ -27,4 +34,8 @@ def run(options: argparse.Namespace) -> int:
             print(printable(f"{MARKS[works]:4}  {name}{f' {target}' if target else ''}: {detail}"))
             if advice:
                 print(f"      to do: {advice}")
+        print(NEXT_STEP)
+
+    if options.no_internet:
+        return 1 if any(works is False for _, _, works, _, _ in checks) else 0
     return 0 if any(name == "dht" and works for name, _, works, _, _ in checks) else 1

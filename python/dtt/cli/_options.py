@@ -342,7 +342,12 @@ def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
         shared.add_argument(
             "--no-state", action="store_true", help="do not save or use addresses and access lists between runs"
         )
-        shared.add_argument("--no-internet", action="store_true", help="use no DHT, relay or address service")
+        add_no_internet(parser)
+
+
+def add_no_internet(parser: argparse.ArgumentParser) -> None:
+    help = "use no DHT, relay or address service"
+    section(parser, "node").add_argument("--no-internet", action="store_true", help=help)
 
 
 def add_relay(parser: argparse.ArgumentParser) -> None:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import dtt
 from dtt import blocking
-from dtt.cli import _files, _health, _offline, _options, _outbox, _signals
+from dtt.cli import _files, _health, _isolation, _offline, _options, _outbox, _signals
 from dtt.cli._console import Console, Terminal
 from dtt.cli._control import client, record, wire
 from dtt.cli._control.record import Busy, Subject
@@ -40,8 +40,9 @@ def join(
     """Joins by a ticket, or by a name and a secret."""
     try:
         if isinstance(name, dtt.Ticket):
-            return node.join(name, **options)
-        return node.join(name, secret=secret or b"", **options)
+            topic = node.join(name, **options)
+        else:
+            topic = node.join(name, secret=secret or b"", **options)
     except dtt.InvalidArgumentError as error:
         if str(error).startswith("log.path: not set"):
             raise dtt.InvalidArgumentError(str(error).replace("log.path:", "--log is", 1)) from None
@@ -52,6 +53,9 @@ def join(
                 raise OSError(problem) from None
             raise _outbox.LogInUse(problem + _holder_of(options.get("log") or node.config.topics.log.path)) from None
         raise
+
+    _isolation.log_reasons(topic)
+    return topic
 
 
 def _holder_of(log: str | os.PathLike[str] | None) -> str:

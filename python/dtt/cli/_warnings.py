@@ -26,7 +26,8 @@ def explaining(options: argparse.Namespace) -> Generator[None, None, None]:
             return True
         if not hasattr(options, "no_internet") or not any(text in record.getMessage() for text in _NO_DHT):
             return True
-        if not is_told and not options.no_internet:
+        # The doctor's checks say the same.
+        if not is_told and not options.no_internet and options.command != "doctor":
             is_told = True
             _options.tell(_without_dht(options))
         return False
