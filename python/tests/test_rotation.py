@@ -43,6 +43,22 @@ def test_members_with_one_rotation_meet_and_others_do_not(testnet: dtt.Testnet) 
     assert not asyncio.run(_meet(testnet, "rotated apart", rotation, None))
 
 
+def test_one_that_would_merge_two_topics_is_refused(testnet: dtt.Testnet) -> None:
+    def by_time_only(topic: bytes, minute: int, secret_hash: bytes) -> bytes:
+        return rotation(b"", minute, b"")
+
+    with blocking.Node(testnet.node_config()) as node:
+        sound = [node.join(name, secret="s", rotation=rotation) for name in ("one", "two")]
+        with node.join("lights", secret="s", rotation=by_time_only) as lights:
+            assert node.join("lights", secret="s", rotation=by_time_only).id == lights.id
+            for function in by_time_only, lambda *arguments: by_time_only(*arguments):
+                with pytest.raises(dtt.InvalidArgumentError, match=r"rotation: .* same keys as another open topic"):
+                    node.join("doors", secret="another", rotation=function)
+            assert node.stats().topics == len(sound) + 1
+
+        assert not node.join("doors", secret="another", rotation=by_time_only).closed
+
+
 def test_it_is_called_in_a_thread_of_its_own_with_what_it_needs(testnet: dtt.Testnet) -> None:
     calls: list[tuple[str, int, int, int]] = []
 

@@ -62,6 +62,8 @@ async def member(options: dict[str, Any]) -> None:
                     tell(heard=text, signed=event.signed, replayed=event.replayed)
                 case dtt.Missed():
                     tell(missed=event.count)
+                case _ if options.get("presence") and type(event).__name__.startswith("Member"):
+                    tell(presence=[type(event).__name__, event.member.nick])
 
     async def watch(topic: dtt.Topic, keys: str) -> None:
         async for value in topic.watch(keys):
@@ -79,6 +81,8 @@ async def member(options: dict[str, Any]) -> None:
             if "nick" in options:
                 await topic.set_nick(options["nick"])
             hearing = asyncio.create_task(asyncio.sleep(0) if options.get("job") else hear(topic))
+            if options.get("presence"):
+                await topic.members()
             if not options.get("first"):
                 await topic.joined(PATIENCE)
             tell(ticket=str(topic.ticket(addresses=True)) if topic.protocol == "v2" else None)
@@ -93,6 +97,8 @@ async def member(options: dict[str, Any]) -> None:
                 elif isinstance(said, dict) and "set" in said:
                     await topic.set(said["set"], said.get("content", "").encode(), stores=1, timeout=PATIENCE)
                     tell(stored=len(topic.neighbors))
+                elif isinstance(said, dict) and "nick" in said:
+                    await topic.set_nick(said["nick"])
                 elif isinstance(said, dict) and "sync" in said:
                     is_complete = await node.sync(PATIENCE)
                     value = topic.get(said["sync"])
@@ -156,13 +162,13 @@ class Member:
     #: Those of the check that runs.
     all: ClassVar[list[Member]] = []
 
-    def __init__(self, version: str, **options: object) -> None:
+    def __init__(self, version: str, variables: dict[str, str] | None = None, **options: object) -> None:
         self.process = subprocess.Popen(
             [sys.executable, __file__, "member", json.dumps(options)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
-            env={**os.environ, "PYTHONPATH": site(version)},
+            env={**os.environ, **(variables or {}), "PYTHONPATH": site(version)},
         )
         self.all.append(self)
         self.told: list[dict[str, Any]] = []
@@ -677,6 +683,58 @@ def one_swarm(oldest: str, *rest: str) -> None:
         one.ends()
 
 
+def expiring_proofs(*arguments: str) -> None:
+    """Today's node ends the subscriptions of each release when their proofs expire, and the release subscribes again."""
+    *releases, _ = arguments
+    library = subprocess.check_output(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True).strip()
+
+    with tempfile.TemporaryDirectory() as folder:
+        clock = Path(folder, "clock")
+        variables = {
+            "LD_PRELOAD": library,
+            "FAKETIME_TIMESTAMP_FILE": str(clock),
+            "FAKETIME_CACHE_DURATION": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        }
+        period = (time.time() // 1800 + 1) * 1800
+
+        def set_minute(minute: int) -> None:
+            Path(folder, "next").write_text(f"{period + 60 * minute - time.time():+.0f}")
+            Path(folder, "next").replace(clock)
+
+        def exchange(text: str) -> None:
+            for release, (host, guest) in pairs.items():
+                host.says({"nick": text})
+                host.says(text)
+                guest.wait("nick", lambda told: any(text in one.get("presence", ()) for one in told))
+                guest.wait("message", lambda told: any(one.get("heard") == text for one in told))
+                if shared_values in PAIRS[release]:
+                    # The guest confirms a value only after its watch has brought it.
+                    host.answers_anew({"set": text}, "stored")
+
+        set_minute(20)
+        pairs: dict[str, tuple[Member, Member]] = {}
+        for release in releases:
+            host = Member(TODAY, variables, first=True)
+            guest = Member(release, variables, ticket=host.ready(), presence=True, log=f"{folder}/{release}")
+            guest.ready()
+            pairs[release] = host, guest
+
+        # The proofs expire at minute 45, and are checked once a minute. Each step of the clock is within the tolerance.
+        texts = [f"round {number}" for number in range(40)]
+        for number, text in enumerate(texts):
+            exchange(text)
+            if number < 2:
+                set_minute(33 + 13 * number)
+            time.sleep(2)
+
+        for _, guest in pairs.values():
+            guest.hears(texts)
+            events = [one["presence"][0] for one in guest.told if "presence" in one]
+            assert set(events[1:]) == {"MemberChanged"}, events
+            guest.ends()
+
+
 #: The checks of each released version against today's. What a release does as the one before is not repeated.
 PAIRS: dict[str, list[Callable[..., None]]] = {
     "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
@@ -714,6 +772,7 @@ def main() -> None:
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
     runs += [(values_across, ("ffc4d814",)), (behind_a_leaf, ("7d65a64c",))]
     runs += [(outbox, (then,)) for then, checks in PAIRS.items() if jobs in checks]
+    runs += [(expiring_proofs, tuple(then for then in PAIRS if then != "a237211"))]
     chosen = sys.argv[2:]
     if chosen in (["last"], ["earlier"]):
         wants_last = chosen.pop() == "last"

@@ -89,8 +89,12 @@ impl HasMessage {
 const MAX_ENVELOPE: usize = 1 << 20;
 
 /// A watch may be silent for its whole lifetime, or have a frame for each message or value.
-pub(crate) const WATCH_POLICY: Policy =
-    Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), max_frames: None, ..Policy::BULK };
+pub(crate) const WATCH_POLICY: Policy = Policy {
+    frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2),
+    max_frames: None,
+    is_subscription: true,
+    ..Policy::BULK
+};
 
 impl FrameRequest for Watch {
     const KIND: u8 = 7;

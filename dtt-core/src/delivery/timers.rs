@@ -16,7 +16,7 @@ pub(crate) const HAVE_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const HAVE_PACING: Backoff = Backoff::linear(Duration::from_millis(50), Duration::from_millis(500));
 /// A member also tracks sessions this much older than it needs, for neighbors that were away.
 pub(crate) const RELAY_HORIZON: Duration = Duration::from_secs(600);
-/// A watch ends after this time, so that its opener proves its membership again.
+/// A watch ends after this time even if its proof is still valid, because its opener takes a longer silence for a failure.
 pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(1800);
 /// How long a peer may take for each step of reconciliation.
 pub(crate) const RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,5 +1,7 @@
 //! A member that lacks the next secret of a rotation, as periods pass. The clock of the streams' proofs is held by hand.
 
+mod expired_proofs;
+
 use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,

@@ -17,6 +17,7 @@ use std::{
     },
 };
 
+use futures_util::{StreamExt, stream::FuturesUnordered};
 use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
 use lru::LruCache;
@@ -24,9 +25,10 @@ use lru::LruCache;
 use super::{
     admission::{ACCESS_REQUEST, Admission},
     routes::Routes,
+    timers,
 };
 use crate::{
-    base::{clock::unix_seconds, connection::Connection, ids::PeerId, sync::Unpoisoned},
+    base::{clock::unix_seconds, connection::Connection, ids::PeerId, sync::Unpoisoned, task, time::timeout},
     wire::v2::{Period, PeriodKeys, TOLERANCE, TopicKeys},
 };
 
@@ -153,6 +155,39 @@ impl StreamAuth {
     pub(crate) fn confirms_clock(&self) -> bool {
         let periods = Vec::from_iter(Period::to_read(unix_seconds()));
         matches!(self.proofs(&[0; 32], &periods)[..], [(one, _), (other, _)] if one != other)
+    }
+
+    /// Whether a topic with these keys would now accept the streams of one of the others. The default rotation hashes the topic's id,
+    /// so only the program's are compared.
+    pub(crate) async fn collides(keys: &TopicKeys, others: Vec<Self>, unix_seconds: u64) -> bool {
+        let mut samples = FuturesUnordered::new();
+        for other in others.into_iter().filter(|other| other.0.keys.has_own_rotation()) {
+            samples.push(other.sample_proofs(unix_seconds));
+        }
+        if samples.is_empty() {
+            return false;
+        }
+
+        let compare = async {
+            let own = Self::new(keys.clone(), false, None).sample_proofs(unix_seconds).await;
+            while let Some(sample) = samples.next().await {
+                if sample.iter().any(|proof| own.contains(proof)) {
+                    return true;
+                }
+            }
+            false
+        };
+        timeout(timers::PROOF_COMPARISON_TIMEOUT, compare).await.unwrap_or(false)
+    }
+
+    /// The valid proofs for a fixed connection secret. The rotation may block, so it is called on another thread.
+    async fn sample_proofs(self, unix_seconds: u64) -> Vec<Header> {
+        let periods = Vec::from_iter(Period::to_read(unix_seconds));
+        let is_cached = |period| self.0.periods.lock().unpoisoned().iter().any(|(cached, _)| cached == period);
+        let needs_rotation = !periods.iter().all(is_cached);
+
+        let sample = move || self.proofs(&[0; 32], &periods).into_iter().map(|(proof, _)| proof).collect();
+        if needs_rotation { task::blocking(sample).await.unwrap_or_default() } else { sample() }
     }
 
     fn proofs(&self, exported: &[u8; 32], periods: &[Period]) -> Vec<(Header, Period)> {

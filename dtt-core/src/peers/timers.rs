@@ -91,3 +91,10 @@ pub(super) const TUNNEL_CHECK_INTERVAL: Duration = TUNNEL_AFTER;
 pub(super) const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
 /// Members that have refused are asked again after this time. Earlier releases always refuse.
 pub(super) const RESERVATION_BACKOFF: Duration = Duration::from_secs(10);
+
+// Proofs of membership
+
+/// How often the proof of a subscription is checked. All proofs expire at the same moment, so this also spreads the new subscriptions.
+pub(super) const SUBSCRIPTION_CHECK_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 60_000 });
+/// How long a join waits for rotation functions, to compare their proofs. One that hangs must not hold up other topics for longer.
+pub(super) const PROOF_COMPARISON_TIMEOUT: Duration = Duration::from_secs(5);

@@ -16,6 +16,7 @@ impl ControlRequest for WatchMembers {
         max_frame: Some(PresenceRecord::MAX_BYTES),
         frame_timeout: timers::RECORD_TIMEOUT,
         dials: false,
+        is_subscription: true,
         ..Policy::DEFAULT
     };
 

@@ -36,7 +36,7 @@ impl Values {
         batches.flatten().map(|update| Some(update.to_bytes().into())).boxed()
     }
 
-    /// Ends when the opener does, or has to prove its membership again.
+    /// Ends when the opener does, or when the watch has had its lifetime.
     async fn read_requests(self: Arc<Self>, handle: Handle, mut requests: FollowUp) {
         let read = async {
             while let Some(request) = requests.next().await.flatten().and_then(|frame| Request::from_bytes(&frame)) {

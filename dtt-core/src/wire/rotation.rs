@@ -9,6 +9,8 @@ use super::hash32;
 ///
 /// All members of a topic must derive the same seeds. Implementations are called from any thread, once per minute and
 /// slot. They must be quick and must not panic.
+///
+/// A seed must depend on all three arguments. Topics with equal seeds would merge, so a node refuses to join the second one.
 pub trait SecretRotation: Send + Sync {
     /// The 32-byte seed for this topic (32-byte id), unix minute, and hash of the initial secret (32 bytes).
     fn derive(&self, topic_hash: [u8; 32], unix_minute: u64, initial_secret_hash: [u8; 32]) -> [u8; 32];

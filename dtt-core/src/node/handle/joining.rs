@@ -1,6 +1,6 @@
 //! How a node joins topics.
 
-use std::sync::Arc;
+use std::{any::Any, sync::Arc};
 
 use ed25519_dalek::SigningKey;
 use tracing::Instrument;
@@ -16,6 +16,7 @@ use crate::{
     dht::Dht,
     discovery::{Context, KnownPeers},
     node::{join_options::JoinOptions, platform, stretch::stretch, timers},
+    peers::StreamAuth,
     topic::{Closer, NodeServices, Parts, Topic, Version, WeakTopic},
     wire::{
         TopicId, TopicKeys,
@@ -149,6 +150,15 @@ impl Node {
         if keys.protocol() == Protocol::V2 && is_open {
             return Err(Error::argument("rotation", "the topic is open on this node with another one"));
         }
+        if let Some(keys) = (&*keys as &dyn Any).downcast_ref::<v2::TopicKeys>().filter(|keys| keys.has_own_rotation())
+        {
+            let others = topics.values().flatten().filter_map(WeakTopic::stream_auth).collect();
+            if Box::pin(StreamAuth::collides(keys, others, inner.gossip.peers().unix_seconds())).await {
+                let problem = "it gives this topic the same keys as another open topic, which would merge the two; its result \
+                               has to depend on the topic's id, the minute and the secret's hash";
+                return Err(Error::argument("rotation", problem));
+            }
+        }
         let topic_id = *keys.topic_id();
         let dht = Dht::of_node(config.dht_config(), inner.endpoint.mode(), &inner.token);
         let known_peers = match &inner.state {
@@ -193,6 +203,7 @@ impl Node {
         if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }
+        let list = topics.entry(topic_id).or_default();
         list.retain(|earlier| earlier.upgrade().is_some());
         list.push(topic.downgrade());
         topic.session().and_then(|session| inner.sessions.lock().unpoisoned().put(topic_id, session));

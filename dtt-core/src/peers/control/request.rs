@@ -84,6 +84,8 @@ pub(crate) struct Policy {
     pub(crate) keeps_connection: bool,
     /// If so, a response that fails is cut short and not reset, since a reset says that no handler has run.
     pub(crate) has_side_effects: bool,
+    /// Whether the response goes on with what happens later. It then ends when its proof expires, and the client subscribes again.
+    pub(crate) is_subscription: bool,
 }
 
 impl Policy {
@@ -97,6 +99,7 @@ impl Policy {
         probes: false,
         keeps_connection: false,
         has_side_effects: false,
+        is_subscription: false,
     };
     pub(crate) const BULK: Self =
         Self { max_frame: Some(MAX_FRAME), frame_timeout: timers::BULK_FRAME_TIMEOUT, ..Self::DEFAULT };

@@ -18,7 +18,7 @@ use crate::{
         connection::{RecvStream, SendStream},
         sync::Unpoisoned,
         task,
-        time::timeout,
+        time::{sleep, timeout},
     },
     peers::{
         established::Established,
@@ -101,6 +101,10 @@ impl Responder {
             return Box::pin(self.forwarder.answer(request, &header, send, frames)).await;
         }
         let (policy, mut response) = topic.handlers.dispatch(self.peer, &request, frames)?;
+        if policy.is_subscription {
+            // An end, since a reset would say that this release does not know the request.
+            response = response.take_until(self.expiry(header)).boxed();
+        }
         let _in_use = policy.keeps_connection.then(|| self.peers.usage().request(self.peer));
         let Some(send) = stream else { return Ok(()) };
         while let Some(frame) = response.next().await {
@@ -113,6 +117,21 @@ impl Responder {
         // The response counts as given when it has arrived.
         let _ = timeout(timers::FRAME_TIMEOUT, send.finish()).await;
         Ok(())
+    }
+
+    /// Waits until a header no longer proves membership. It polls, because the wall clock may jump.
+    fn expiry(&self, header: Header) -> impl Future<Output = ()> + use<> {
+        let find_topic = self.find_topic.clone();
+        let proofs = self.proofs.clone();
+
+        async move {
+            loop {
+                sleep(timers::SUBSCRIPTION_CHECK_INTERVAL).await;
+                if find_topic(&header, &proofs).is_none() {
+                    return;
+                }
+            }
+        }
     }
 
     fn admit(&self, topic: &Arc<Handlers>) -> Option<OwnedSemaphorePermit> {

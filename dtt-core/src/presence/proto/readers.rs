@@ -29,6 +29,8 @@ struct Reader {
 pub(super) struct Readers {
     readers: BTreeMap<u64, Reader>,
     last: u64,
+    /// Neighbors whose subscription has ended, as when its proof expired. They may have no other source of what has changed since.
+    interrupted: BTreeSet<PeerId>,
 }
 
 impl Readers {
@@ -41,6 +43,7 @@ impl Readers {
         deferred_until: Duration,
         is_neighbor: bool,
     ) -> u64 {
+        let deferred_until = if self.interrupted.remove(&peer) { Duration::ZERO } else { deferred_until };
         let deferred = everybody.filter(|member| *member != peer).collect();
         let (unread, next) = (BTreeSet::new(), Duration::ZERO);
         self.last += 1;
@@ -58,6 +61,7 @@ impl Readers {
 
     /// Marks a peer as a neighbor, with the time at which its deferred records are due. `None` if it is no longer one.
     pub(super) fn is_neighbor(&mut self, peer: &PeerId, deferred_until: Option<Duration>) {
+        self.interrupted.remove(peer);
         for state in self.readers.values_mut().filter(|state| state.peer == *peer) {
             state.is_neighbor = deferred_until.is_some();
             state.deferred_until = deferred_until.unwrap_or_default();
@@ -87,7 +91,9 @@ impl Readers {
     }
 
     pub(super) fn remove(&mut self, reader: u64) {
-        self.readers.remove(&reader);
+        if let Some(ended) = self.readers.remove(&reader).filter(|ended| ended.is_neighbor) {
+            self.interrupted.insert(ended.peer);
+        }
     }
 
     pub(super) fn clear(&mut self) {
@@ -133,5 +139,28 @@ impl Readers {
                 + (timers::BATCH_DELAY + timers::BATCH_DELAY_PER_MEMBER * members as u32).min(timers::MAX_BATCH_DELAY);
         }
         Some((batch, now))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_neighbor_that_subscribes_again_does_not_wait_for_the_records() {
+        let [neighbor, other] = [[1; 32], [2; 32]];
+        let read_once = |readers: &mut Readers| {
+            let reader = readers.add(neighbor, timers::LEASE, [other].into_iter(), timers::FULL_SYNC_DELAYS[0], true);
+            let (batch, _) = readers.next(Duration::ZERO, reader, 2).unwrap();
+            readers.remove(reader);
+            batch
+        };
+
+        let mut readers = Readers::default();
+        assert!(read_once(&mut readers).is_empty());
+        assert_eq!(read_once(&mut readers), [other]);
+
+        readers.is_neighbor(&neighbor, None);
+        assert!(read_once(&mut readers).is_empty(), "it has had other neighbors since");
     }
 }

@@ -3,13 +3,19 @@
 use std::sync::{Arc, Weak};
 
 use super::{Inner, Topic};
-use crate::topic::closer::CloseNotice;
+use crate::{peers::StreamAuth, topic::closer::CloseNotice};
 
 /// A reference to a topic that does not keep it alive.
 #[derive(Debug, Clone)]
 pub(crate) struct WeakTopic(Weak<Inner>);
 
 impl WeakTopic {
+    /// The authenticator of a version 2 topic that is open.
+    pub(crate) fn stream_auth(&self) -> Option<StreamAuth> {
+        let topic = self.upgrade().filter(|topic| !topic.is_closing())?;
+        Some(topic.inner.outbound.features()?.control.auth.clone())
+    }
+
     pub(crate) fn upgrade(&self) -> Option<Topic> {
         self.upgrade_for_sync().filter(|topic| !topic.has_ended())
     }

@@ -83,6 +83,12 @@ impl TopicKeys {
         FileKey::new(&self.root.expand("file"))
     }
 
+    /// Whether the program has supplied the rotation.
+    #[cfg(feature = "net")]
+    pub(crate) fn has_own_rotation(&self) -> bool {
+        !self.rotation.same(&RotationHandle::default())
+    }
+
     /// Whether both hold the same root and the same rotation.
     #[cfg(feature = "net")]
     pub(crate) fn same(&self, other: &Self) -> bool {

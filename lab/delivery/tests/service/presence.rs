@@ -227,3 +227,43 @@ fn a_subscriber_is_told_who_comes_changes_and_goes() {
         assert_eq!(v1.members().await.unwrap_err().kind(), ErrorKind::InvalidArgument);
     });
 }
+
+/// Of eight members, some hear of others only through a third one.
+#[test]
+fn expiring_proofs_cause_no_gap_and_no_false_event() {
+    simulate(async |mut world| {
+        let members: [Member; 8] = world.swarm().await;
+        let [watcher, .., author] = &members;
+        lists(watcher, &[""; 7], seconds(30.0)).await;
+        sleep(seconds(30.0)).await;
+        let mut events = watcher.topic.subscribe_beside();
+        // A new queue begins with the present state.
+        while events.try_next().is_some() {}
+
+        // The proofs expire twice in these 80 minutes.
+        for round in 0..960_u32 {
+            let content = round.to_le_bytes().to_vec();
+            let topic = author.topic.clone();
+            let written = content.clone();
+            let write = async move {
+                topic.set_status(written.clone()).unwrap();
+                topic.broadcast(written.clone()).await.unwrap();
+                topic.set("round", written).await.unwrap();
+            };
+            author.peer.run(write).await;
+            sleep(seconds(5.0)).await;
+
+            let mut seen = Vec::new();
+            while let Some(event) = events.try_next() {
+                match event {
+                    Event::Received(message) => seen.push(message.content.to_vec()),
+                    Event::MemberChanged(member) => seen.push(member.status.to_vec()),
+                    Event::NeighborUp(_) | Event::NeighborDown(_) => {}
+                    other => panic!("round {round}: {other:?}"),
+                }
+            }
+            seen.extend(watcher.topic.get("round").unwrap().and_then(|value| value.content).map(Vec::from));
+            assert_eq!(seen, vec![content; 3], "round {round}");
+        }
+    });
+}
