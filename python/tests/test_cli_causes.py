@@ -50,8 +50,12 @@ CAUSES = {
     "another ticket": Cause("^(?!.*routers).*another ticket", ticket="other", finds_own_record=True),
     "clock 2 h ahead": Cause("clock may be off by about 1[12]. minutes", clock="+2h", finds_own_record=True),
     "UDP blocked": Cause("no DHT node answered.*firewall blocks UDP", dropped=("meta l4proto udp",)),
-    "hosts cannot reach each other": Cause(f"need a relay.*dialed: .*{KEEPER}", dropped=("udp sport != 7000",)),
-    "key not on the list": Cause("not be on its access list", f"{BY_DHT} --key-file key", is_managed=True),
+    "hosts cannot reach each other": Cause(
+        f"need a relay.*dialed: .*{KEEPER}|may have replaced.*firewall", dropped=("udp sport != 7000",)
+    ),
+    "key not on the list": Cause(
+        "no member has shown that this node is on its list", f"{BY_DHT} --key-file key", is_managed=True
+    ),
     "only they have --no-internet": Cause(
         "no DHT, as with --no-internet", BY_DHT, "--no-internet", finds_own_record=True
     ),

@@ -250,7 +250,10 @@ fn relay_would_help(evidence: &Evidence) -> &'static str {
             "; this node is behind a symmetric NAT, so it needs a relay to meet another node behind a router, and it uses none \
              (option relays)"
         }
-        _ if evidence.details.as_ref().is_some_and(Details::has_dialed_only_this_machine) => "",
+        _ if evidence.details.as_ref().is_some_and(Details::has_dialed_only_this_machine) => {
+            "; they ran on this machine, and their record may have replaced that of a member that a firewall hides, or that may \
+             need a relay"
+        }
         Relay::Off => "; two nodes behind routers may need a relay to meet, and this node uses none (option relays)",
         Relay::NotReached => "; two nodes behind routers may need a relay to meet, and this node has reached none",
         Relay::Connected | Relay::Unknown => "",
@@ -323,6 +326,7 @@ mod tests {
         };
         let why = explain_isolation(&evidence);
         assert!(why.starts_with("it is late; ") && why.contains(NOT_THERE) && !why.contains("routers"), "{why}");
+        assert!(why.contains("may have replaced"), "{why}");
 
         evidence.details.as_mut().unwrap().dialed = at(2, 1);
         let why = explain_isolation(&evidence);
