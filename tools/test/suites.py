@@ -357,7 +357,9 @@ def other_builds() -> list[Suite]:
         builds(
             "released/earlier/build", "tools/test/released-python", needs=("released/last/swarm",), probe=lacks_history
         ),
-        swarm("released/earlier/swarm", "tools/test/mixed earlier", needs=("released/earlier/build",)),
+        swarm(
+            "released/earlier/swarm", "tools/test/mixed earlier", needs=("released/earlier/build",), tools="faketime"
+        ),
         step("browser/lint", "bindings/web/tools/lint", weight=0.5, tools="node", probe=partial(missing, "npm")),
         script(
             "browser/build",
