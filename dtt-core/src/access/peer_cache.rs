@@ -21,11 +21,13 @@ impl PeerCache {
         let state = &self.exchange.state;
         let known_peers = &discovery.context.known_peers;
         let mut view = state.view.subscribe();
+        let mut changes = known_peers.changes();
+        changes.mark_changed();
         let mut saved = Vec::new();
         loop {
             tokio::select! {
                 biased;
-                () = known_peers.is_met() => {}
+                _ = changes.changed() => {}
                 _ = view.changed() => {}
             }
             let is_removed = |it: &EndpointAddr| state.view.borrow().notice(it.id.as_bytes()).is_some();

@@ -114,6 +114,10 @@ impl DeliveryDriver {
         self.control.auth.is_former_member(peer)
     }
 
+    pub(crate) fn has_left(&self, peer: &EndpointId) -> bool {
+        self.control.auth.has_left(peer.as_bytes())
+    }
+
     /// Takes in a message that the gossip layer has validated. Returns its envelope, unless it is refused.
     pub(crate) fn receive(&mut self, message: api::Message) -> Option<Bytes> {
         if !self.delivery.replica().takes_messages() {
@@ -140,6 +144,7 @@ impl DeliveryDriver {
         if is_neighbor {
             self.forward_if_needed();
             let kind = self.neighborhood.borrow().kind_of(peer);
+            self.control.auth.routes().set_leaf(*peer, kind.is_leaf());
             self.apply(|replica| {
                 replica.add_neighbor(id);
                 replica.set_kind(id, kind);
@@ -152,8 +157,8 @@ impl DeliveryDriver {
     }
 
     fn departure_of(&self, peer: &EndpointId) -> Departure {
-        let Control { peers, auth, .. } = &self.control;
-        if auth.has_left(peer.as_bytes()) {
+        let peers = &self.control.peers;
+        if self.has_left(peer) {
             Departure::Left
         } else if peers.is_responsive(peer) {
             Departure::Evicted

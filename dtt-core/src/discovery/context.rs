@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use iroh::EndpointId;
 
-use super::{connector::Connector, keys::Keys, state::KnownPeers};
+use super::{connector::Connector, keys::Keys, known_peers::KnownPeers};
 use crate::{
     base::{ids::PeerId, mode::NodeMode},
     config::TopicConfig,
@@ -27,7 +27,7 @@ pub(crate) struct Context {
     pub(crate) addresses: Option<Addresses>,
     /// A gossip layer that the application owns has none.
     pub(crate) connector: Option<Connector>,
-    /// The last neighbors, also those of an earlier process if the node has a folder.
+    /// The known peers, also those of an earlier process if the node has a folder.
     pub(crate) known_peers: KnownPeers,
     /// Members on the local network, if the node looks for them.
     pub(crate) nearby: Option<Arc<Nearby>>,

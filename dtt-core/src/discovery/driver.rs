@@ -13,13 +13,13 @@ use tokio::sync::mpsc;
 
 use super::{
     announce::StoreJob,
-    contacts::Contacts,
     context::Context,
+    dialer::{Dialer, dial_lan_members},
     finder::Finder,
-    findings::{Findings, KnownKeeper},
+    findings::{Findings, KnownKeeper, PeerKind},
+    known_peers::LastContact,
     own_address::own_address,
     proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
-    redial::{dial_lan_members, redial},
     service::Discovery,
     slots::{Slots, Verified},
     timers,
@@ -32,12 +32,12 @@ use crate::{
         overload::SteppedClock,
         random,
         task::Lane,
-        time::{Instant, Timer, sleep_until, timeout},
+        time::{Instant, Timer, timeout},
         token_bucket::TokenBucket,
     },
     dht::{Effort, Found, Urgency},
     gossip::NeighborKind,
-    peers::{Attempts, DialPriority},
+    peers::DialPriority,
     stats::FoundBy,
     transport::Poller,
     wire::{GossipRecordContent, MAX_MESSAGE_HASHES, Record, message_hash},
@@ -47,9 +47,6 @@ use crate::{
 /// this rate. Messages of faster topics cannot be compared, and hashing them would cost a fifth of a core.
 const HASHES_PER_SECOND: f64 = 500.0;
 const HASH_BURST: f64 = 2000.0;
-/// How often a topic that has lost its last neighbor joins cached peers without backoff: per second, and in a row.
-const REJOINS_PER_SECOND: f64 = 1.0;
-const REJOIN_BURST: f64 = 2.0;
 
 pub(crate) struct DiscoveryDriver {
     discovery: Arc<Discovery>,
@@ -66,16 +63,13 @@ pub(crate) struct DiscoveryDriver {
     store: OptionFuture<BoxFuture<'static, (u64, bool)>>,
     /// Work in the background. It may find that a peer cannot be reached.
     joins: FuturesUnordered<BoxFuture<'static, Option<EndpointId>>>,
-    /// Dials of remembered peers.
-    redial: OptionFuture<BoxFuture<'static, ()>>,
-    contacts: Contacts,
+    dialer: Dialer,
     /// Dials of members on the local network.
     nearby: OptionFuture<BoxFuture<'static, ()>>,
     own_address: BoxStream<'static, ()>,
     /// Held while newcomers can reach neither this node nor a neighbor.
     poller: Option<Poller>,
     budget: TokenBucket<Instant>,
-    rejoins: TokenBucket<Instant>,
 }
 
 impl DiscoveryDriver {
@@ -84,6 +78,7 @@ impl DiscoveryDriver {
         let (config, me) = (&context.config, context.me());
         debug_assert_eq!(config.protocol(), context.keys.protocol());
         let wait = config.bootstrap_config().address_wait();
+        let dialer = Dialer::new(discovery.clone());
         let mut finder = Finder::default();
         finder.restart(context);
         Self {
@@ -93,7 +88,7 @@ impl DiscoveryDriver {
             slots: Slots::new(context.keys.clone(), Instant::now()),
             own_address: own_address(context.addresses.as_ref(), config.address_hints(), wait),
             nearby: Some(dial_lan_members(discovery.clone()).boxed()).into(),
-            contacts: Contacts::new(discovery.clone()),
+            dialer,
             discovery,
             timer: Timer::after(Duration::ZERO),
             poller: None,
@@ -103,9 +98,7 @@ impl DiscoveryDriver {
             lookups: SelectAll::new(),
             store: None.into(),
             joins: FuturesUnordered::new(),
-            redial: None.into(),
             budget: TokenBucket::new(HASHES_PER_SECOND, HASH_BURST, Instant::now()),
-            rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
     }
 
@@ -126,8 +119,7 @@ impl DiscoveryDriver {
                 self.input(Input::StoreDone { slot, stored });
             }
             Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.unreachable(peer)),
-            Some(()) = &mut self.redial => self.redial = None.into(),
-            () = self.contacts.step() => {}
+            () = self.dialer.step() => {}
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = &mut self.witness_join => {
                 self.witness_join = None.into();
@@ -135,10 +127,14 @@ impl DiscoveryDriver {
             }
             () = self.discovery.named.notified() => {
                 self.finder.members_named(&self.discovery.context);
-                self.contacts.plan();
+                self.follow_known_peers();
             }
             () = self.finder.lan_responded(&self.discovery.context) => {}
-            Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
+            Some(()) = self.own_address.next() => {
+                self.input(Input::AddressChanged);
+                self.discovery.context.known_peers.table().reset_backoff();
+                self.dialer.plan();
+            }
             () = poll_fn(|cx| self.steps.poll(cx)), if !self.tracker.is_paused() => {}
             () = &mut self.timer, if !self.tracker.is_paused() => {
                 self.read_epoch();
@@ -159,8 +155,7 @@ impl DiscoveryDriver {
         self.finder.lookups_abandoned();
         self.store = None.into();
         self.joins.clear();
-        self.redial = None.into();
-        self.contacts.cancel();
+        self.dialer.cancel();
         self.input(Input::Paused);
     }
 
@@ -168,14 +163,13 @@ impl DiscoveryDriver {
     pub(crate) fn resume(&mut self) {
         self.finder.restart(&self.discovery.context);
         self.input(if self.tracker.is_paused() { Input::Resumed } else { Input::NetworkChanged });
-        self.contacts.cancel();
-        self.contacts.plan();
-        self.redial();
+        self.dialer.cancel();
+        self.discovery.context.known_peers.table().note_new_network();
+        self.follow_known_peers();
     }
 
     /// `None` if nothing has changed since the last call.
     pub(crate) fn take_findings(&mut self) -> Option<&Findings> {
-        self.finder.set_contacts(self.contacts.list());
         self.finder.take_changed()
     }
 
@@ -198,7 +192,7 @@ impl DiscoveryDriver {
     /// A neighbor has come or gone, and subscribers do not know yet. `is_member` is false for one that lacks the present secret.
     pub(crate) fn remember(&self, peer: EndpointId, is_neighbor: bool, is_member: bool) {
         if is_member {
-            self.met(peer, is_neighbor)
+            self.save_address(peer)
         } else {
             self.discovery.context.known_peers.forget(&peer)
         }
@@ -210,28 +204,56 @@ impl DiscoveryDriver {
         }
     }
 
+    /// Enters a new neighbor into the table, before a subscriber can react by closing the node.
+    pub(crate) fn add_known_peer(&self, peer: EndpointId) {
+        let Context { addresses, connector, known_peers, .. } = &self.discovery.context;
+        let topic = self.discovery.context.topic_id().hash();
+        let address = match (addresses, connector) {
+            (Some(addresses), Some(connector)) => connector.reached(addresses.address_of(peer, &topic)),
+            _ => peer.into(),
+        };
+
+        let is_leaf = self.discovery.membership.kind_of(&peer).is_leaf();
+        let kind = if is_leaf { PeerKind::Leaf } else { PeerKind::FullMember };
+        known_peers.update(|table| table.add_neighbor(address, kind, unix_seconds()));
+    }
+
+    /// `has_left`: whether the neighbor has said that it leaves the topic.
+    pub(crate) fn end_contact(&self, peer: &EndpointId, has_left: bool) {
+        let Context { connector, known_peers, .. } = &self.discovery.context;
+        let end = match connector {
+            _ if has_left => LastContact::Closed,
+            Some(connector) if connector.peers().is_responsive(peer) => LastContact::Answered,
+            _ => LastContact::Lost,
+        };
+        known_peers.update(|table| table.remove_neighbor(peer, end, unix_seconds()));
+    }
+
     /// The same change has been applied to the topic's membership.
     pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool, kind: NeighborKind) {
         tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "neighbor {}", if is_neighbor { "up" } else { "down" });
-        let full_members = self.contacts.full_member_count();
         if is_neighbor {
             self.discovery.joins.neighbor_up(peer);
             self.read_epoch();
             self.tracker.add_neighbor(self.now(), *peer.as_bytes(), kind);
-            self.contacts.add_neighbor(*peer, kind);
         } else {
             self.input(Input::NeighborDown(*peer.as_bytes()));
-            self.contacts.remove_neighbor(peer);
+            if !self.tracker.is_joined() {
+                self.dialer.note_isolation();
+            }
         }
-        // A cached leaf that has another host comes and goes with each dial, which must not reset the backoff.
-        let is_full_member = self.contacts.full_member_count() != full_members;
-        if is_full_member && self.discovery.redial_policy().is_some() && self.discovery.membership.has_neighbors() {
-            self.redial();
-        }
+        self.follow_known_peers();
     }
 
     pub(crate) fn set_keepers(&mut self, keepers: &[KnownKeeper]) {
-        self.contacts.set_keepers(keepers);
+        self.discovery.context.known_peers.update(|table| table.set_keepers(keepers));
+        self.follow_known_peers();
+    }
+
+    /// Acts on the present state of the table.
+    pub(crate) fn follow_known_peers(&mut self) {
+        self.dialer.plan();
+        self.finder.set_contacts(self.discovery.context.known_peers.table().contacts(unix_seconds()));
     }
 
     /// The gossip layer has dropped messages.
@@ -259,36 +281,17 @@ impl DiscoveryDriver {
         }
     }
 
-    /// Dials remembered peers, if the topic lacks neighbors.
-    pub(crate) fn redial(&mut self) {
-        if self.discovery.context.mode.is_paused() {
-            return;
-        }
-        self.redial = Some(redial(self.discovery.clone()).boxed()).into();
-    }
+    /// Saves a neighbor's addresses when it connects, and again when it leaves, since paths change.
+    fn save_address(&self, peer: EndpointId) {
+        let context = &self.discovery.context;
+        let Some(addresses) = context.addresses.clone() else { return };
+        let topic = context.topic_id().hash();
+        let known_peers = context.known_peers.clone();
 
-    /// The topic has lost its last neighbor. A join evicts another node, which may be isolated by that and join in turn, so without
-    /// backoff a crowd would do this once per round trip.
-    fn rejoin(&mut self) {
-        if self.discovery.context.mode.is_paused() || self.rejoins.try_take(1, Instant::now()) {
-            return self.redial();
-        }
-        let dials = redial(self.discovery.clone());
-        self.redial =
-            Some(sleep_until(Attempts::after(None).next(DialPriority::Cached)).then(|()| dials).boxed()).into();
-    }
-
-    /// Caches a neighbor's addresses when it connects, and again when it leaves, since paths change.
-    fn met(&self, peer: EndpointId, is_neighbor: bool) {
-        let Context { addresses, connector, known_peers, .. } = &self.discovery.context;
-        let (Some(addresses), topic) = (addresses.clone(), self.discovery.context.topic_id().hash()) else { return };
-
-        if let Some(connector) = connector.as_ref().filter(|_| is_neighbor) {
-            // The endpoint tells more, but only later. By then, the program may have closed the node.
-            known_peers.met(connector.reached(addresses.address_of(peer, &topic)), is_neighbor);
-        }
-        let known = known_peers.clone();
-        self.in_background(async move { known.met(addresses.met(peer, &topic).await, is_neighbor) });
+        self.in_background(async move {
+            let address = addresses.met(peer, &topic).await;
+            known_peers.update(|table| table.set_address(address));
+        });
     }
 
     fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {
@@ -446,7 +449,6 @@ impl DiscoveryDriver {
                         }
                         TopicState::Alone => {
                             self.discovery.counters.alone.add(1);
-                            self.rejoin();
                         }
                     }
                     tracing::info!(target: "dtt::topic", %state);

@@ -27,13 +27,13 @@ impl Finder {
         self.findings.forget(Origin::Dht);
         self.has_dht_answered = false;
         self.lan_responses_end = context.nearby.as_ref().map(|_| Instant::now() + timers::LAN_RESPONSE_TIME);
-        self.replace(Origin::Cached, context.known_peers.newest_first());
+        self.replace(Origin::Cached, context.known_peers.table().of_origin(Origin::Cached));
         self.members_named(context);
     }
 
     pub(super) fn members_named(&mut self, context: &Context) {
         self.findings.attempt += 1;
-        self.replace(Origin::Named, context.known_peers.given());
+        self.replace(Origin::Named, context.known_peers.table().of_origin(Origin::Named));
     }
 
     fn replace(&mut self, origin: Origin, members: Vec<EndpointAddr>) {

@@ -12,7 +12,10 @@ const MAX_PER_ORIGIN: usize = 8;
 pub(crate) enum Origin {
     /// A ticket or `join_peers`.
     Named,
+    /// A former neighbor.
     Cached,
+    /// The directory of keepers.
+    Directory,
     Dht,
     Lan,
 }
@@ -37,10 +40,11 @@ pub(crate) struct Findings {
 }
 
 /// What a peer is known to be. A greater one is worth more to a node that looks for its topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PeerKind {
     Leaf,
     /// It has never answered.
+    #[default]
     Unknown,
     FullMember,
     Keeper,
@@ -60,8 +64,10 @@ pub(crate) struct KnownKeeper {
     pub(crate) id: PeerId,
     /// In the encoding of gossip.
     pub(crate) address: Vec<u8>,
-    /// False if this node has lost it other than by eviction, or if a member has failed to dial it.
-    pub(crate) is_reachable: bool,
+    /// The Unix time of its advertisement, in milliseconds.
+    pub(crate) version: u64,
+    /// Whether a member has failed to dial it.
+    pub(crate) is_suspected: bool,
 }
 
 impl Findings {

@@ -1,6 +1,6 @@
 //! How a topic finds members, and how they find it.
 //!
-//! It owns the topic's DHT records, contacts, cached peers, multicast DNS and unanswered joins, and explains why a topic is isolated.
+//! It owns the topic's DHT records, known peers, multicast DNS and unanswered joins, and explains why a topic is isolated.
 //! `proto` is the state machine, and `driver` runs it.
 
 #[cfg(feature = "net")]
@@ -10,9 +10,9 @@ mod clock_skew;
 #[cfg(feature = "net")]
 mod connector;
 #[cfg(feature = "net")]
-mod contacts;
-#[cfg(feature = "net")]
 mod context;
+#[cfg(feature = "net")]
+mod dialer;
 #[cfg(feature = "net")]
 mod driver;
 #[cfg(feature = "net")]
@@ -27,10 +27,10 @@ mod joins;
 #[cfg(feature = "net")]
 mod keys;
 #[cfg(feature = "net")]
+mod known_peers;
+#[cfg(feature = "net")]
 mod own_address;
 pub mod proto;
-#[cfg(feature = "net")]
-mod redial;
 #[cfg(feature = "net")]
 mod samples;
 #[cfg(feature = "net")]
@@ -52,7 +52,8 @@ pub(crate) use self::{
     driver::DiscoveryDriver,
     isolation::show_date,
     keys::{KeySchedule, Keys, SlotItem, SlotKeys},
+    known_peers::{KeepersInLog, KnownPeers},
     proto::{MessageHash, TopicState},
     service::{Discovery, RedialPolicy},
-    state::{KnownPeers, State},
+    state::State,
 };

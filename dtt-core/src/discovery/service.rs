@@ -30,7 +30,6 @@ use crate::{
     gossip::Membership,
     stats::{FoundBy, TopicCounters},
     transport::duplicate_key::DuplicateKey,
-    wire::v2::Ticket,
 };
 
 /// What a managed topic adds to the dials of cached peers. Such a topic goes on dialing until it has several neighbors.
@@ -54,8 +53,8 @@ pub(crate) struct Discovery {
     pub(super) joins: Joins,
     /// Notified when the program has named members.
     pub(super) named: Notify,
-    /// The members that it has named first.
-    ticket_members: OnceLock<Vec<EndpointAddr>>,
+    /// Notified when a member on the local network has had its first dial.
+    pub(super) found_nearby: Notify,
     clock_skew: Arc<ClockSkew>,
     redial_policy: OnceLock<Weak<dyn RedialPolicy>>,
 }
@@ -71,7 +70,7 @@ impl Discovery {
             counters,
             search: Search::default(),
             named: Notify::new(),
-            ticket_members: OnceLock::new(),
+            found_nearby: Notify::new(),
             clock_skew: Arc::default(),
             redial_policy: OnceLock::new(),
         }
@@ -86,21 +85,24 @@ impl Discovery {
         self.redial_policy.get()?.upgrade()
     }
 
-    /// The members in the ticket. If that names none, those of the first call of `join_peers` take their place.
-    pub(super) fn ticket_members(&self) -> &[EndpointAddr] {
-        self.ticket_members.get().map_or(&[], Vec::as_slice)
+    /// Tells gossip which keepers a leaf prefers as its host.
+    pub(super) fn share_preferences(&self) {
+        let preferences = self.context.known_peers.table().preferences();
+        if let Ok(sender) = self.membership.sender() {
+            sender.set_preferences(preferences);
+        }
     }
 
     fn details(&self) -> Details {
-        let named = self.ticket_members().iter().map(|member| member.id);
+        let named = self.context.known_peers.table().ticket_members().into_iter();
         let cached = self.context.known_peers.newest_first().into_iter().map(|peer| peer.id);
         Details::now(&self.context, named.chain(self.search.dialed_peers()).chain(cached))
     }
 
     fn is_ticket_unreachable(&self) -> bool {
         let Some(connector) = &self.context.connector else { return false };
-        let members = self.ticket_members();
-        !members.is_empty() && !members.iter().any(|member| connector.is_connected(&member.id))
+        let members = self.context.known_peers.table().ticket_members();
+        !members.is_empty() && !members.iter().any(|member| connector.is_connected(member))
     }
 
     /// Joins peers that the program names. Unanswered joins are repeated until `token` is canceled.
@@ -110,17 +112,13 @@ impl Discovery {
         token: &CancellationToken,
     ) -> Result<()> {
         let others = peers.iter().filter(|peer| *peer.id.as_bytes() != self.context.me());
-        let others: Vec<_> = others.take(Ticket::MAX_NODES).cloned().collect();
-        if !others.is_empty() {
-            self.ticket_members.get_or_init(|| others);
-        }
+        self.context.known_peers.table().add_named(others.cloned().collect());
+        self.share_preferences();
+
         let mut ids = Vec::new();
         for peer in peers {
             ids.push(peer.id);
             self.context.clear_backoff(&peer.id);
-            if !self.membership.has_neighbor(&peer.id) {
-                self.context.known_peers.give(peer.clone());
-            }
             if let Some(addresses) = self.context.addresses.as_ref().filter(|_| !peer.is_empty()) {
                 addresses.add(peer);
             }

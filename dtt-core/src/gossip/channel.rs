@@ -1,6 +1,7 @@
 //! The channels of a topic's gossip driver: instructions and broadcasts go in, events come out.
 
 use std::{
+    collections::BTreeMap,
     pin::Pin,
     sync::{
         Arc,
@@ -63,6 +64,7 @@ pub(crate) enum Instruction {
     /// The largest payload that neighbors may push.
     MaxPush(usize),
     Role(Role),
+    Preferences(BTreeMap<EndpointId, u8>),
     Flow(EndpointId, Flow),
 }
 
@@ -119,6 +121,10 @@ impl Sender {
 
     pub(crate) fn set_role(&self, role: Role) {
         self.control(Instruction::Role(role));
+    }
+
+    pub(super) fn set_preferences(&self, preferences: BTreeMap<EndpointId, u8>) {
+        self.control(Instruction::Preferences(preferences));
     }
 
     pub(crate) fn set_flow(&self, neighbor: EndpointId, flow: Flow) {

@@ -250,6 +250,7 @@ impl GossipDriver {
                 self.overlay.set_role(role);
                 self.execute();
             }
+            Instruction::Preferences(preferences) => self.overlay.preferences = preferences,
             Instruction::Flow(peer, flow) if self.neighbors.contains(&peer) => self.link(peer).flow = flow,
             Instruction::Flow(..) => {}
             Instruction::OwnAddress(own) => {

@@ -1,7 +1,7 @@
 //! A topic's neighbors and sender, as its features see them.
 
 use std::{
-    collections::HashSet,
+    collections::{BTreeMap, HashSet},
     fmt::Debug,
     sync::{Arc, Mutex, MutexGuard},
 };
@@ -47,10 +47,13 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
         false
     }
 
-    /// Whether a member has answered this leaf's last join with a refusal.
-    fn has_refused(&self, _member: &EndpointId) -> bool {
-        false
+    /// The members that have answered this leaf's last joins with a refusal.
+    fn refusals(&self) -> Vec<EndpointId> {
+        Vec::new()
     }
+
+    /// Among keepers, this leaf stays with the one that has the greatest number.
+    fn set_preferences(&self, _preferences: BTreeMap<EndpointId, u8>) {}
 
     /// The present neighbors, after events were dropped. `None` if the layer does not say.
     fn resync(&self) -> BoxFuture<'static, Option<HashSet<EndpointId>>> {
@@ -71,8 +74,12 @@ impl TopicSender for Sender {
         self.neighborhood.borrow().is_refused
     }
 
-    fn has_refused(&self, member: &EndpointId) -> bool {
-        self.neighborhood.borrow().refusals.contains(member)
+    fn refusals(&self) -> Vec<EndpointId> {
+        self.neighborhood.borrow().refusals.clone()
+    }
+
+    fn set_preferences(&self, preferences: BTreeMap<EndpointId, u8>) {
+        Sender::set_preferences(self, preferences);
     }
 
     fn broadcast(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<()>> {

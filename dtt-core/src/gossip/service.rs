@@ -71,7 +71,7 @@ impl Gossip {
         let common = Common { peers, topics, addresses, usage, max_message_size, swarm, close_timeout, token };
         let gossip = Self(Arc::new(Inner { common, drivers: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
-        task::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));
+        task::spawn(gossip.clone().serve_all(arrivals));
         let topics = gossip.0.common.topics.clone();
         let listen = failure_detector::listen(gossip.peers().clone(), move |verdict| topics.publish_verdict(verdict));
         task::spawn(token.clone().run_until_cancelled_owned(listen));
@@ -141,9 +141,15 @@ impl Gossip {
     }
 
     async fn serve_all(self, mut arrivals: mpsc::UnboundedReceiver<Established>) {
-        while let Some(established) = arrivals.recv().await {
+        while let Some(Some(established)) = self.0.common.token.run_until_cancelled(arrivals.recv()).await {
             let span = peer_span(&established.connection.remote_id());
             self.0.runtime.spawn(self.clone().serve(established).instrument(span));
+        }
+
+        // A connection that stayed in the table would keep the node's port bound.
+        arrivals.close();
+        while let Some(unserved) = arrivals.recv().await {
+            self.peers().remove(&unserved.connection, unserved.number);
         }
     }
 

@@ -183,8 +183,10 @@ impl Peers {
             entry.clear_backoff();
             established
         };
-        // If the node is closed, nothing serves its connections anymore.
-        let _ = self.0.arrivals.send(established);
+        // If the node is closed, nothing else would remove the connection.
+        if let Err(mpsc::error::SendError(unserved)) = self.0.arrivals.send(established) {
+            self.remove(&unserved.connection, unserved.number);
+        }
     }
 
     /// Forgets a connection that has ended. Returns the peer's older connections.

@@ -31,7 +31,7 @@ pub(crate) use self::{
         Control, ControlRequest, FollowUp, FrameRequest, Handlers, MAX_FRAME, Policy, PrivateTopic, Response,
         ResponseBody, serve_control,
     },
-    dial_backoff::{Attempts, DialPriority},
+    dial_backoff::DialPriority,
     established::Established,
     framing::{Frames, StreamError, framed, frames},
     manager::{PROTOCOL_ERROR, Peers, UnixSeconds, peer_span},

@@ -187,6 +187,8 @@ impl Subscriptions {
 /// [`Gossip::own_address`] for the node's record. Behind a NAT, it also names a forwarder, whose reservation lasts as long as the stream.
 fn record_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
     let reservation = reservation::follow(gossip.peers().clone(), auth.clone());
+    // Nobody reserves a member as its forwarder that claims to be behind a NAT.
+    let of_leaf = auth.routes().is_leaf(&gossip.peers().endpoint().id()).then_some(BehindNat { forwarder: None });
     let (mut address, mut behind_nat) = (Vec::new(), None);
     let joined = move |change| {
         match change {
@@ -194,7 +196,7 @@ fn record_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> B
             Either::Right(new) if new == behind_nat => return std::future::ready(None),
             Either::Right(new) => behind_nat = new,
         }
-        let end = behind_nat.map(BehindNat::to_bytes).unwrap_or_default();
+        let end = behind_nat.or(of_leaf).map(BehindNat::to_bytes).unwrap_or_default();
         std::future::ready((!address.is_empty()).then(|| [&address[..], &end].concat()))
     };
     stream::select(gossip.own_address(policy).map(Either::Left), reservation.map(Either::Right))

@@ -117,13 +117,13 @@ pub(crate) async fn connect(
     auth: &StreamAuth,
     locate: impl Future<Output = Option<()>>,
 ) -> Option<Established> {
-    let mut known = pin!(tunneling::connect(peers, peer, auth).fuse());
+    let mut known = pin!(tunneling::connect_or_tunnel(peers, peer, auth).fuse());
     if let Ok(Some(established)) = timeout(timers::LOCATE_AFTER, &mut known).await {
         return Some(established);
     }
     let located = async {
         locate.await?;
-        timeout(timers::DIAL_TIMEOUT, tunneling::connect(peers, peer, auth)).await.ok()?
+        timeout(timers::DIAL_TIMEOUT, tunneling::connect_or_tunnel(peers, peer, auth)).await.ok()?
     };
     tokio::select! {
         Some(established) = known => Some(established),

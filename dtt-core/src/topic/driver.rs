@@ -65,7 +65,7 @@ impl Driver {
         if discovery.context.mode.is_paused() {
             self.apply_mode(true)
         } else {
-            self.discovery.redial()
+            self.discovery.follow_known_peers()
         }
         loop {
             // Messages in a long response are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
@@ -210,6 +210,12 @@ impl Driver {
 
     /// Notes that a neighbor came or went, before any subscriber is notified.
     fn neighbor_changing(&self, peer: &EndpointId, is_neighbor: bool) {
+        if is_neighbor {
+            self.discovery.add_known_peer(*peer);
+        } else {
+            self.discovery.end_contact(peer, self.inbound.has_left(peer));
+        }
+
         self.discovery.remember(*peer, is_neighbor, is_neighbor || !self.inbound.is_former_member(peer));
         self.inbound.neighbor_changing(peer, is_neighbor);
     }

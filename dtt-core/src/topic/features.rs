@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::{
     access::Access,
     delivery::{Delivery, Publisher, Stamp},
+    discovery::KeepersInLog,
     gossip::{Gossip, Sender},
     peers::{Control, Handlers},
     presence::Presence,
@@ -31,6 +32,7 @@ pub(crate) struct Features {
     pub(super) handlers: Arc<Handlers>,
     /// The log's last cursor before any peer was heard.
     pub(super) cursor_at_join: u64,
+    pub(super) saved_keepers: Option<Arc<KeepersInLog>>,
 }
 
 impl Features {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures_util::{
     FutureExt, StreamExt,
-    future::{self, BoxFuture},
+    future::{self, BoxFuture, OptionFuture},
 };
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::Scope};
@@ -19,7 +19,10 @@ use crate::{
     access::{Access, AccessState},
     base::{error::Result, sync_report::SyncOutcome, task, time::timeout},
     delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent},
-    discovery::findings::{Findings, KnownKeeper},
+    discovery::{
+        KeepersInLog,
+        findings::{Findings, KnownKeeper},
+    },
     events::Event,
     gossip::{NeighborKind, Role},
     peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
@@ -58,8 +61,12 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     if let Some(state) = &state {
         gate.authors = Some(state.clone());
         let peers = or_close(state.open(log.as_ref()).await, log.as_ref()).await?;
-        peers.into_iter().for_each(|peer| discovery.context.known_peers.met(peer, false));
+        discovery.context.known_peers.restore(peers);
     }
+    let load_keepers =
+        |log| KeepersInLog::load(discovery.context.known_peers.clone(), log, discovery.context.mode.clone());
+    let saved_keepers = OptionFuture::from(log.clone().map(load_keepers)).await;
+
     let mut publisher =
         Publisher::new(gate, key.clone(), earlier_session, config, max_message_size, log, membership.clone());
     if has_lasting_key {
@@ -81,6 +88,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let admission = state.as_ref().map(|state| state.admission.clone());
     let auth = StreamAuth::new(keys.clone(), config.delivery().log_size() > 0, admission);
     let control = Control { peers: gossip.peers().clone(), auth: auth.clone(), max_message_size };
+    auth.routes().set_leaf(control.id(), config.delivery().publish_only());
     let access = state.map(|state| {
         Access::new(
             state,
@@ -107,6 +115,9 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         access.start(waiting, discovery.clone());
     }
 
+    if let Some(keepers) = saved_keepers.clone() {
+        task::spawn(token.clone().run_until_cancelled_owned(keepers.run()));
+    }
     values.start(control.clone(), token.clone());
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));
     let driver = DeliveryDriver::new(
@@ -137,6 +148,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
             sender,
             handlers,
             cursor_at_join,
+            saved_keepers,
         }),
     })
 }
@@ -186,7 +198,8 @@ impl Outbound for Features {
 
     fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {
         let [settles, drains] = [PAYLOAD_DRAIN_SHARE, REQUEST_DRAIN_SHARE].map(|part| close_timeout.mul_f64(part));
-        let settled = future::join(self.delivery.settled(), self.values.hand_over());
+        let saved = OptionFuture::from(self.saved_keepers.as_ref().map(|keepers| keepers.save()));
+        let settled = future::join3(self.delivery.settled(), self.values.hand_over(), saved);
         future::join(timeout(settles, settled), timeout(drains, self.requests.drain())).map(drop).boxed()
     }
 
@@ -231,6 +244,10 @@ impl Inbound for Drivers {
 
     fn is_former_member(&self, peer: &EndpointId) -> bool {
         self.delivery.is_former_member(peer)
+    }
+
+    fn has_left(&self, peer: &EndpointId) -> bool {
+        self.delivery.has_left(peer)
     }
 
     fn set_paused(&mut self, is_paused: bool) {

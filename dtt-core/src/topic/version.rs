@@ -111,6 +111,11 @@ pub(crate) trait Inbound: Send {
         false
     }
 
+    /// Whether a former neighbor has said that it leaves the topic.
+    fn has_left(&self, _peer: &EndpointId) -> bool {
+        false
+    }
+
     fn set_paused(&mut self, _is_paused: bool) {}
 
     fn set_findings(&self, _findings: &Findings) {}

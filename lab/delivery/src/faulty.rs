@@ -135,6 +135,7 @@ impl Faulty {
                 digest: Some(0),
                 own_end: Some((absurd(), absurd())),
                 only_authors: None,
+                has_other_host: false,
                 ack_mode: Default::default(),
             }
             .to_bytes(),

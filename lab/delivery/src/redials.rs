@@ -11,7 +11,7 @@ use crate::{
 /// A node that redials a contact reaches it within this time.
 pub(crate) const REUNION: Duration = Duration::from_secs(90);
 /// For so long, a node redials at least once a minute.
-const PERSISTENCE: Duration = Duration::from_secs(15 * 60);
+pub(crate) const PERSISTENCE: Duration = Duration::from_secs(15 * 60);
 /// A keeper's advertisement reaches all connected members within this time.
 const ADVERTISING: Duration = Duration::from_secs(8);
 /// Entries of the directory.
@@ -31,6 +31,7 @@ impl Redials<'_> {
             let is_due = |other: &usize| {
                 self.can_redial(*process, *other, now.at)
                     && now.at + REUNION < self.last_together(*process, *other) + PERSISTENCE
+                    && !self.is_spared(*process, *other)
                     && self.has_reason(*process, *other, now)
             };
             if let Some(contact) = apart.find(is_due) {
@@ -84,6 +85,22 @@ impl Redials<'_> {
         self.last_connection(process, other).map_or(self.trace.processes[process].started, |sample| sample.at)
     }
 
+    /// "A peer that has closed in order gets only the long backoff", unless it is named, or the node is no keeper and reaches none.
+    fn is_spared(&self, process: usize, contact: usize) -> bool {
+        let processes = &self.trace.processes;
+        let is_named = processes[contact].id.is_some_and(|id| processes[process].first_contacts.contains(&id));
+        let has_closed = self.runs(contact).any(|run| processes[run].closing.is_some());
+        has_closed && !is_named && self.member(process).is_keeper()
+    }
+
+    /// A member of the ticket is not rejoined if it "has answered since".
+    fn may_have_answered_since_loss(&self, process: usize, contact: usize) -> bool {
+        let own = self.trace.processes[process].id;
+        let keepers = self.keepers().filter(|it| self.trace.processes[*it].id != own);
+        let last_loss = keepers.map(|keeper| self.last_together(process, keeper)).max();
+        Some(self.last_together(process, contact)) > last_loss
+    }
+
     /// The manual's table of whom a node redials, and when.
     fn has_reason(&self, process: usize, contact: usize, now: &Sample) -> bool {
         let neighbors = || now.neighbors_of(process).map(|it| self.member(it));
@@ -95,7 +112,7 @@ impl Redials<'_> {
             || is_in_ticket && !self.member(process).only_publishes && is_lost_keeper()
             || is_leaf_without_keeper && self.member(contact).is_keeper()
             || is_in_ticket && self.has_unanswered_ticket(process)
-            || self.has_lost_all_keepers(process, now)
+            || self.has_lost_all_keepers(process, now) && !self.may_have_answered_since_loss(process, contact)
     }
 
     fn has_unanswered_ticket(&self, process: usize) -> bool {

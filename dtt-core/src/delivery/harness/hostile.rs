@@ -84,6 +84,7 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
                 digest: input.one_in(2).then_some(1),
                 own_end: input.one_in(2).then(|| (time(swarm, input), number(input))),
                 only_authors: None,
+                has_other_host: false,
                 ack_mode: AckMode::Prompt,
             };
             Request::Watch(watch.to_bytes())

@@ -122,6 +122,11 @@ impl Backlog {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         // Without `delivery.in_order`, it may not be the last one.
         let at = if number >= queue.end.number { queue.entries.len() } else { queue.index_of(number) };
+        // An outbox that begins to read fetches again what it has forwarded.
+        if queue.entries.get(at).is_some_and(|entry| entry.position.number == number) {
+            return;
+        }
+
         let position = Position { number, ..queue.entries.get(at).map_or(queue.end, |next| next.position) };
         queue.entries.insert(at, Entry { position, size, at: now, message });
         queue.end.number = queue.end.number.max(number + 1);

@@ -36,6 +36,9 @@ pub(super) struct Sources<'a> {
     /// What this node is.
     pub(super) is_keeper: bool,
     pub(super) table: TableKind,
+    /// Whether it is a leaf that takes no messages, and whose host is a keeper.
+    pub(super) relies_on_host: bool,
+    pub(super) reads_values: bool,
     pub(super) links: &'a Links,
     pub(super) directory: &'a Directory,
     pub(super) is_searching: bool,
@@ -85,7 +88,12 @@ impl CatchUp {
 
     /// A history that the peers offer whole takes nothing from a keeper that is not linked.
     pub(super) fn needs_listed_keepers(&self, sources: &Sources<'_>) -> bool {
-        self.scope != Scope::History || sources.is_history_short
+        match self.scope {
+            Scope::History => sources.is_history_short,
+            Scope::Messages => !sources.relies_on_host,
+            Scope::Values(Purpose::Write) => !sources.relies_on_host || sources.reads_values,
+            Scope::Values(_) => true,
+        }
     }
 
     /// Whether a keeper may have something that this node has not heard of, and no other keeper stands in for it.
@@ -125,10 +133,23 @@ impl CatchUp {
     }
 
     /// Whether a known or named keeper has not answered, or a member of the ticket that may be a full member.
-    pub(super) fn has_unreached_contact(&self, sources: &Sources<'_>) -> bool {
+    fn has_unreached_contact(&self, sources: &Sources<'_>) -> bool {
         let links = sources.links;
         let mut contacts = sources.directory.known(PeerKind::Unknown).chain(links.required.iter().copied());
         contacts.any(|contact| links.get(&contact).is_none_or(|link| !self.has_answer(link)))
+    }
+
+    /// Whether a member that has not answered may have older values. Leaves alone suggest a keeper that is down.
+    pub(super) fn may_lack_old_values(&self, sources: &Sources<'_>) -> bool {
+        let has_whole_table =
+            sources.links.any_remote(|link| self.has_answer(link) && link.table() == TableKind::Whole);
+        self.has_unreached_contact(sources) || !has_whole_table && !sources.is_keeper
+    }
+
+    /// Whether only leaves are linked, and all of them have answered.
+    pub(super) fn has_heard_all_leaves(&self, links: &Links) -> bool {
+        let mut open = links.remote().filter(|(_, link)| link.is_neighbor() || link.is_connected()).peekable();
+        open.peek().is_some() && open.all(|(_, link)| self.has_answer(link) && link.table() != TableKind::Whole)
     }
 
     /// The one rule for what an answer proves. A leaf's shows only what that leaf holds, which suffices if this node is a keeper, or

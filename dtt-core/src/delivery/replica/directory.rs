@@ -3,7 +3,7 @@
 //! It has the signed advertisements with the highest versions, so merging ends and a quiet swarm sends nothing. A member that cannot
 //! reach a listed keeper marks the entry as suspected. That tells displaced keepers when they are needed again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ed25519_dalek::SigningKey;
 
@@ -32,8 +32,6 @@ pub(super) struct Directory {
     entries: Vec<Entry>,
     /// When this node last marked each keeper as suspected.
     marked_at: BTreeMap<PeerId, Millis>,
-    /// The keepers that were neighbors, and have left or failed. Only becoming a neighbor again shows that one is back in this swarm.
-    lost: BTreeSet<PeerId>,
     /// Discovery's contacts. They include keepers without an entry.
     pub(super) contacts: Vec<Contact>,
     /// This node's address, as it advertises it.
@@ -55,19 +53,13 @@ enum OwnDial {
     Until(Millis),
     Succeeded,
     Failed,
+    /// The keeper was a neighbor, and has said that it leaves.
+    Needless,
 }
 
 impl Directory {
     pub(super) fn new(topic: TopicId, key: SigningKey) -> Self {
-        Self {
-            topic,
-            key,
-            entries: Vec::new(),
-            marked_at: BTreeMap::new(),
-            lost: BTreeSet::new(),
-            contacts: Vec::new(),
-            address: Vec::new(),
-        }
+        Self { topic, key, entries: Vec::new(), marked_at: BTreeMap::new(), contacts: Vec::new(), address: Vec::new() }
     }
 
     pub(super) fn entries(&self) -> &[Entry] {
@@ -94,7 +86,7 @@ impl Directory {
         match entry.map(|entry| entry.own_dial) {
             Some(OwnDial::Succeeded) => true,
             Some(OwnDial::Until(deadline)) => now < deadline,
-            Some(OwnDial::Untried | OwnDial::Failed) | None => false,
+            Some(OwnDial::Untried | OwnDial::Failed | OwnDial::Needless) | None => false,
         }
     }
 
@@ -116,7 +108,18 @@ impl Directory {
     }
 
     pub(super) fn note_failure(&mut self, keeper: &PeerId) {
-        self.set_own_dial(keeper, OwnDial::Failed);
+        if !self.has_left(keeper) {
+            self.set_own_dial(keeper, OwnDial::Failed);
+        }
+    }
+
+    pub(super) fn note_left(&mut self, keeper: &PeerId) {
+        self.set_own_dial(keeper, OwnDial::Needless);
+    }
+
+    /// Whether a listed keeper has closed in order, and has neither responded nor advertised itself since.
+    pub(super) fn has_left(&self, keeper: &PeerId) -> bool {
+        self.entries.iter().any(|entry| entry.advertisement.keeper == *keeper && entry.own_dial == OwnDial::Needless)
     }
 
     fn set_own_dial(&mut self, keeper: &PeerId, own_dial: OwnDial) {
@@ -138,22 +141,7 @@ impl Directory {
         members().next().is_some() && !members().any(has_answered)
     }
 
-    /// The other keepers, and whether each is reachable as far as this node knows.
-    pub(super) fn reachability(&self) -> impl Iterator<Item = (&Advertisement, bool)> {
-        self.other_entries()
-            .map(|it| (&it.advertisement, !it.is_suspected && !self.lost.contains(&it.advertisement.keeper)))
-    }
-
-    pub(super) fn note_lost(&mut self, neighbor: PeerId) {
-        self.lost.insert(neighbor);
-        self.lost.retain(|peer| self.entries.iter().any(|entry| entry.advertisement.keeper == *peer));
-    }
-
-    pub(super) fn note_neighbor(&mut self, neighbor: &PeerId) {
-        self.lost.remove(neighbor);
-    }
-
-    fn other_entries(&self) -> impl Iterator<Item = &Entry> {
+    pub(super) fn other_entries(&self) -> impl Iterator<Item = &Entry> {
         let own = self.key.verifying_key().to_bytes();
         self.entries.iter().filter(move |entry| entry.advertisement.keeper != own)
     }

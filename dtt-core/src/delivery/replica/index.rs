@@ -178,6 +178,16 @@ impl Index {
         self.store.log.is_some()
     }
 
+    /// Whether this node is an outbox that has the messages of others only in memory, for a neighbor. They must not displace its own.
+    pub(super) fn only_forwards(&self) -> bool {
+        self.has_log() && self.interest == Interest::Forwarding
+    }
+
+    /// Whether the messages that this node takes go into a log.
+    pub(super) fn fills_log(&self) -> bool {
+        self.has_log() && !self.only_forwards()
+    }
+
     pub(super) fn takes_messages(&self) -> bool {
         self.interest != Interest::Acknowledgments
     }

@@ -92,7 +92,7 @@ pub(crate) enum Replayed {
     /// The first catch-up on the whole table has not ended.
     #[default]
     All,
-    /// That catch-up began at this Unix time in milliseconds, and has ended without a contact that may have older values.
+    /// That catch-up began at this Unix time in milliseconds, and a member that it has not reached may have older values.
     WrittenBefore(u64),
     None,
 }

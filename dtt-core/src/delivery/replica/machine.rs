@@ -12,6 +12,7 @@ mod linking;
 mod receiving;
 mod searching;
 mod serving;
+mod uploading;
 mod values;
 mod voided;
 mod watching;
@@ -25,7 +26,7 @@ use std::{
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
-use self::values::Replay;
+use self::{uploading::Uploads, values::Replay};
 use super::{
     catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
@@ -66,6 +67,7 @@ pub(crate) struct Replica {
     watchers: Watchers,
     directory: Directory,
     ledger: Ledger,
+    uploads: Uploads,
     startup: Startup,
     search: Search,
     demand: Demand,
@@ -172,6 +174,7 @@ impl Replica {
             watchers: Watchers::default(),
             directory: Directory::new(topic, key),
             ledger: Ledger::new(config),
+            uploads: Uploads::default(),
             startup: Startup::new(delivery.history()),
             search: Search::new(),
             demand: Demand::default(),
@@ -308,6 +311,7 @@ impl Replica {
     /// A peer has been sent so many bytes of a payload.
     pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
         self.index.backlog.note_download(self.now, peer, bytes as u64);
+        self.note_upload_progress(peer);
     }
 
     /// The bytes of all live messages so far.
@@ -405,6 +409,7 @@ impl Replica {
             self.actions.push_back(Action::Flow(peer, flow));
         }
         self.run_search();
+        self.reopen_uploads();
         if !self.is_paused {
             self.advertise();
             self.link_to_sources();
@@ -507,6 +512,8 @@ impl Replica {
             now: self.now,
             is_keeper: self.is_keeper(),
             table: self.table,
+            reads_values: !matches!(self.replay, Replay::NotBegun),
+            relies_on_host: self.relies_on_host(),
             links: &self.links,
             directory: &self.directory,
             is_searching: self.search.is_running(),

@@ -1,11 +1,10 @@
-//! What a node remembers between its runs: DHT nodes, and the last neighbors of each topic.
+//! What a node remembers between its runs: DHT nodes, and the known peers of each topic.
 //!
 //! The files of topics are named and sealed by keys that follow from the topics' secrets. So the folder tells nobody which
 //! topics there are, nor who is in them.
 
 mod dht_nodes;
 mod folder;
-mod known_peers;
 #[cfg(test)]
 mod tests;
 
@@ -22,16 +21,18 @@ use tokio::sync::Notify;
 use self::folder::Folder;
 use crate::{
     base::{
+        clock::unix_seconds,
         sync::Unpoisoned,
         task::spawn_blocking,
         time::{sleep, timeout},
     },
     dht::{Dht, WeakDht},
-    discovery::timers,
+    discovery::{
+        known_peers::{KnownPeers, SavedPeer},
+        timers,
+    },
     wire::FileKey,
 };
-
-pub(crate) use self::known_peers::KnownPeers;
 
 /// The first byte of a topic's file.
 const FORMAT: u8 = 1;
@@ -71,7 +72,7 @@ impl State {
         Self(Arc::new(inner))
     }
 
-    /// The last neighbors of a topic. `key` follows from its secret.
+    /// The known peers of a topic. `key` follows from its secret.
     pub(crate) async fn known_peers(&self, key: FileKey) -> KnownPeers {
         let this = self.clone();
         in_background(move || this.read_topic(key)).await
@@ -85,10 +86,9 @@ impl State {
             return peers.clone();
         }
         let read = |file: Vec<u8>| match file.split_first() {
-            Some((&FORMAT, sealed)) => key
-                .open(sealed)
-                .and_then(|peers| KnownPeers::read(&peers, changed.clone()))
-                .ok_or("it is damaged, or of another topic"),
+            Some((&FORMAT, sealed)) => {
+                key.open(sealed).and_then(|peers| SavedPeer::decode(&peers)).ok_or("it is damaged, or of another topic")
+            }
             Some(_) => Err("its format is not known, a newer version may have written it"),
             None => Err("it is empty"),
         };
@@ -96,7 +96,7 @@ impl State {
             let peers = read(file);
             peers.inspect_err(|problem| folder.warn(&name, problem)).ok()
         });
-        let peers = peers.unwrap_or_else(|| KnownPeers::new(changed.clone()));
+        let peers = KnownPeers::new(peers.unwrap_or_default(), changed.clone());
         topics.insert(name, (key, peers.clone()));
         peers
     }
@@ -163,7 +163,12 @@ impl State {
         let changed: Vec<_> = {
             let topics = topics.lock().unpoisoned();
             let changed = |(name, (key, peers)): (&String, &(FileKey, KnownPeers))| {
-                let sealed = key.seal(&peers.take_changes()?);
+                let mut table = peers.table();
+                if !std::mem::take(&mut table.is_unsaved) {
+                    return None;
+                }
+
+                let sealed = key.seal(&SavedPeer::encode(&table.saved(unix_seconds())));
                 Some((name.clone(), peers.clone(), [&[FORMAT], &sealed[..]].concat()))
             };
             topics.iter().filter_map(changed).collect()
@@ -173,14 +178,14 @@ impl State {
         }
         for (name, peers, content) in &changed {
             if !folder.write(name, content) {
-                peers.is_not_written();
+                peers.table().is_unsaved = true;
             }
         }
         let (has_dhts, has_topics) = (!dhts.is_empty(), !changed.is_empty());
         drop(changed);
         // What could not be written stays for the next time, if there can be one.
         let is_ours = folder.is_ours();
-        topics.lock().unpoisoned().retain(|_, (_, peers)| peers.is_used() || (is_ours && peers.is_changed()));
+        topics.lock().unpoisoned().retain(|_, (_, peers)| peers.is_used() || (is_ours && peers.table().is_unsaved));
         for (ending, most, has) in [(TOPIC, MAX_TOPICS, has_topics), (DHT, MAX_DHTS, has_dhts)] {
             if has {
                 folder.keep_newest(ending, most);

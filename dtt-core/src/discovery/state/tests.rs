@@ -12,6 +12,7 @@ use ed25519_dalek::SigningKey;
 use iroh::{EndpointAddr, SecretKey, TransportAddr};
 
 use super::*;
+use crate::discovery::{findings::PeerKind, known_peers::LastContact};
 use crate::{
     config::DhtConfig,
     node::Testnet,
@@ -49,6 +50,16 @@ fn peer(number: u16) -> EndpointAddr {
     secret[..2].copy_from_slice(&number.to_le_bytes());
     let address = TransportAddr::Ip(([192, 0, 2, 1], 1000 + number).into());
     EndpointAddr::from_parts(SecretKey::from_bytes(&secret).public(), [address])
+}
+
+impl KnownPeers {
+    fn met(&self, address: EndpointAddr, is_neighbor: bool) {
+        let id = address.id;
+        self.update(|table| table.add_neighbor(address, PeerKind::FullMember, unix_seconds()));
+        if !is_neighbor {
+            self.update(|table| table.remove_neighbor(&id, LastContact::Lost, unix_seconds()));
+        }
+    }
 }
 
 #[tokio::test]

@@ -63,6 +63,8 @@ pub(crate) struct Overlay<P> {
     attached: BTreeMap<P, Attached>,
     /// The one full member among them with which this leaf stays.
     host: Option<P>,
+    /// Among keepers, the one with the greatest number becomes that host.
+    pub(crate) preferences: BTreeMap<P, u8>,
     /// The leaves among them that have another host.
     spare_leaves: BTreeSet<P>,
     /// The role in each unanswered join of this leaf. Its program may subscribe before the answer comes.
@@ -87,6 +89,7 @@ impl<P: PeerIdentity> Overlay<P> {
             role,
             attached: BTreeMap::new(),
             host: None,
+            preferences: BTreeMap::new(),
             stated: BTreeMap::new(),
             spare_leaves: BTreeSet::new(),
             refusals: Vec::new(),
@@ -240,10 +243,13 @@ impl<P: PeerIdentity> Overlay<P> {
         self.refuse_attached_leaves();
     }
 
-    /// A leaf stays with its host, unless only another one is a keeper.
+    /// A leaf stays with its host, unless only another one is a keeper, or is a preferred one.
     fn choose_host(&mut self) {
         let hosts = self.attached_with(Role::is_full_member);
-        let rank = |peer: &P| (self.attached[peer].role == Role::Keeper, self.host == Some(*peer));
+        let rank = |peer: &P| {
+            let is_keeper = self.attached[peer].role == Role::Keeper;
+            (is_keeper, self.preferences.get(peer).filter(|_| is_keeper), self.host == Some(*peer))
+        };
         let chosen = hosts.iter().copied().max_by_key(rank);
         if std::mem::replace(&mut self.host, chosen) == chosen {
             return;

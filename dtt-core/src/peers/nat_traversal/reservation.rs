@@ -62,7 +62,7 @@ impl Reservation {
             sleep(timers::TUNNEL_CHECK_INTERVAL / 4).await;
         }
         peers.endpoint().mode().resumed().await;
-        let mut members = routes.all();
+        let mut members = routes.forwarders();
         members.retain(|(_, route)| *route == Route::Direct);
         if self.since.elapsed() >= timers::RESERVATION_BACKOFF
             && members.iter().all(|(member, _)| self.refused.contains(member))

@@ -96,7 +96,7 @@ async fn open(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Tunn
         Route::BehindNat(forwarder) => forwarder,
         _ => None,
     };
-    let mut others = auth.routes().all();
+    let mut others = auth.routes().forwarders();
     others.retain(|(member, _)| *member != peer && Some(*member) != named && without_tunnel(peers, member).is_some());
     others.sort_by_key(|(_, route)| *route != Route::Direct);
     let forwarders = named.into_iter().chain(others.into_iter().map(|(member, _)| member)).take(MAX_FORWARDERS);

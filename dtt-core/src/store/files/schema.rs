@@ -65,6 +65,8 @@ pub(crate) enum Record {
     Progress = 2,
     /// Empty. The file was rebuilt, and the topic's index was not compared with its entries since.
     Rebuilt = 3,
+    /// Only a [`RowChange`] may write it, since earlier releases cannot decode this case.
+    Keepers = 4,
 }
 
 impl Record {

@@ -8,6 +8,7 @@ mod checking;
 mod closing;
 mod cursors;
 mod journal;
+mod keepers;
 mod migration;
 mod oldest_first;
 mod opening;

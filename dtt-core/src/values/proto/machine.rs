@@ -248,7 +248,11 @@ impl Machine {
 
     pub(crate) fn check_room(&self, record: &Record) -> Result<(), TableFull> {
         let growth = self.table.growth(record);
-        let bytes = self.table.bytes() + growth;
+        let mut bytes = self.table.bytes() + growth;
+        if growth > 0 && bytes > self.limit {
+            bytes -= self.forwarded(record).map(cost).sum::<u64>();
+        }
+
         if growth > 0 && bytes > self.limit { Err(TableFull { bytes, limit: self.limit }) } else { Ok(()) }
     }
 
@@ -299,6 +303,9 @@ impl Machine {
                 continue;
             }
             let growth = self.table.growth(&record);
+            if growth > self.room() && self.shows(&record) {
+                self.drop_forwarded(&record);
+            }
             if growth > self.room() {
                 self.note_too_large(&record);
                 self.decline(from, growth);
@@ -308,6 +315,23 @@ impl Machine {
             let form = self.form_of(from, arrival);
             self.store(&record);
             self.insert(record, form, Some(from.peer));
+        }
+    }
+
+    /// The records of other keys that a filtered leaf has only for its neighbors.
+    fn forwarded(&self, beside: &Record) -> impl Iterator<Item = &Record> {
+        let records = self.table.records().take_while(|_| !self.interest.filters().is_empty());
+        records.filter(|record| !self.shows(record) && record.key_hash() != beside.key_hash())
+    }
+
+    /// Makes room for a record that the program sees.
+    fn drop_forwarded(&mut self, record: &Record) {
+        let keys: Vec<KeyHash> = self.forwarded(record).map(Record::key_hash).collect();
+        for key in keys {
+            if self.table.growth(record) <= self.room() {
+                break;
+            }
+            self.table.remove(&key);
         }
     }
 
@@ -344,6 +368,10 @@ impl Machine {
     }
 
     fn store(&mut self, record: &Record) {
+        if !self.shows(record) {
+            return;
+        }
+
         let is_unconfirmed = self.receipts.get(&record.key_hash()).is_some_and(|it| it.settled < Some(it.written));
         let state = if is_unconfirmed { RowState::Unconfirmed } else { RowState::Settled };
         self.effects.push(Effect::Put(ValueRow { record: record.clone(), state }));

@@ -66,6 +66,9 @@ pub struct Watch {
     pub only_authors: Option<Vec<PeerId>>,
     #[serde(deserialize_with = "trailing::or_default")]
     pub ack_mode: AckMode,
+    /// Set by a leaf whose host is another keeper. The responder gets the leaf's messages from there, and does not watch the leaf.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub has_other_host: bool,
 }
 
 /// When a responder acknowledges the opener's own messages.

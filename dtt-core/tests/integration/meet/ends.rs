@@ -56,6 +56,33 @@ async fn a_closed_node_frees_its_port_and_still_answers() {
     assert!(std::net::UdpSocket::bind(address).is_ok());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_close_while_members_connect_free_their_ports() {
+    let testnet = Testnet::new().unwrap();
+
+    for _ in 0..20 {
+        let mut ticket = dtt_core::Ticket::random();
+        let mut members = Vec::new();
+        for place in 0..3 {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
+            let config = Testnet::node_config_for(testnet.bootstrap()).bind_addresses(vec![address]).build();
+            let node = Node::spawn(config).await.unwrap();
+            let topic = node.join_ticket(&ticket, JoinOptions::default()).await.unwrap();
+            if place == 0 {
+                ticket = topic.ticket(true).unwrap();
+            } else {
+                within(JOIN, topic.joined()).await.unwrap();
+            }
+            members.push((node, topic, address));
+        }
+
+        futures_util::future::join_all(members.iter().map(|(node, ..)| node.close())).await;
+        for (.., address) in &members {
+            until("the port is free", async || std::net::UdpSocket::bind(address).is_ok()).await;
+        }
+    }
+}
+
 #[test]
 fn nobody_waits_forever_when_the_runtime_shuts_down() {
     let runtime = tokio::runtime::Runtime::new().unwrap();

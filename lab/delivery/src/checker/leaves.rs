@@ -67,7 +67,7 @@ fn several_hosts(model: &Model<'_>, leaf: usize) -> Option<String> {
     is_lasting.then(|| format!("has several hosts during {time:.1?}"))
 }
 
-/// guarantees.md: a leaf that has to forward "gets all messages, or all values, for only as long as that lasts". An outbox shows which.
+/// guarantees.md: "Until its program reads messages, an outbox stores only its own".
 fn unasked_message(model: &Model<'_>, leaf: usize) -> Option<String> {
     let trace = model.trace;
     let own = &trace.processes[leaf];
@@ -76,8 +76,8 @@ fn unasked_message(model: &Model<'_>, leaf: usize) -> Option<String> {
         return None;
     }
     let stored = model.disks.log(own.member, trace.settled);
-    let mut foreign = trace.published.iter().filter(|(id, _)| stored.contains(id) && own.id != Some(id.author));
-    let (id, _) = foreign.find(|(_, it)| model.has_nothing_to_forward(leaf, it.began..trace.settled))?;
+    let mut foreign = trace.published.iter().filter(|(_, it)| trace.processes[it.process].member != own.member);
+    let (id, _) = foreign.find(|(id, _)| stored.contains(id))?;
     Some(format!("stores {}, which it has not asked for", short(id)))
 }
 

@@ -4,6 +4,7 @@ mod accounting;
 mod admission;
 mod contacts;
 mod cost;
+mod evictions;
 mod exemptions;
 mod files;
 mod invariance;
@@ -45,6 +46,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     violations.extend(admission::check(model));
     violations.extend(removal::check(model));
     violations.extend(leaves::check(model));
+    violations.extend(evictions::check(model));
     violations.extend(cost::check(model));
     violations.extend(service::check(model));
     violations.extend(values::check(model));

@@ -807,3 +807,14 @@ fn a_keeper_beside_a_leaf_has_to_redial_the_other_one_for_15_minutes() {
     assert_eq!(due(50), None);
     assert_eq!(due(0), None);
 }
+
+#[test]
+fn a_calm_swarm_evicts_nobody() {
+    for (at, is_violation) in [(80, false), (95, true)] {
+        let mut run = Run::new(11, (0..3).map(message));
+        run.0.steps.push((seconds(100), Step::Sync(0)));
+        run.1.processes[0].neighbor_downs.push((seconds(at), key(1)));
+
+        assert_eq!(run.violated().iter().any(|it| it.contains("dialing")), is_violation);
+    }
+}

@@ -59,12 +59,15 @@ pub(crate) enum Status {
     Killed,
 }
 
-/// Both kinds let in only answers.
+/// All kinds let in only answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Nat {
     KeepsPorts,
     /// Each destination sees another port, which nobody can guess.
     Symmetric,
+    /// The node has a public address, and so takes itself for reachable.
+    #[allow(dead_code, reason = "only scripted tests have one")]
+    Firewall,
 }
 
 /// What the network sees of a process.

@@ -163,7 +163,7 @@ impl Host for Process {
     }
 
     fn outside(&self) -> Option<(IpAddr, bool)> {
-        let nat = lock(&self.socket.state).nat?;
+        let nat = lock(&self.socket.state).nat.filter(|nat| *nat != Nat::Firewall)?;
         Some(([203, 0, 113, self.socket.machine as u8 + 1].into(), nat == Nat::Symmetric))
     }
 

@@ -258,7 +258,7 @@ impl Feature {
 
     fn excludes(self, other: Self) -> bool {
         match self {
-            NoLogs => other.needs_log() || matches!(other, NamedKeepers | Visitor),
+            NoLogs => other.needs_log() || other == NamedKeepers,
             Fleets => {
                 let changes_keepers = matches!(other, NoLogs | OnlyLogs | Replacement | PassingLogs);
                 let takes_minutes = matches!(other, Crowd | Sensors | Flood | Hours | ManyTopics | FaultyMember);

@@ -286,6 +286,10 @@ fn visitor(draft: &mut Draft) {
 
     let caller = draft.anyone();
     draft.after(&[1000], [Step::Sync(caller)]);
+
+    // The swarm has to calm down, although it may never see a keeper again.
+    draft.go_to_end();
+    draft.publish(&[180_000], caller);
 }
 
 fn confirmations(draft: &mut Draft) {

@@ -73,7 +73,7 @@ impl Index {
     /// Gossip has brought a message with a current timestamp. `published` is that timestamp, or the arrival if that is earlier. It is
     /// better evidence of the message's age than any claim.
     pub(in crate::delivery::replica) fn note_gossip(&mut self, published: Millis, id: SessionId, number: u64) {
-        let is_in_log = self.has_log() && !self.store.takes(&id, number);
+        let is_in_log = self.fills_log() && !self.store.takes(&id, number);
         let session = self.sessions.entry(id).or_default();
         let is_newest = number >= session.positions.proven();
         if is_in_log || !is_newest && session.positions.has_emitted() {
@@ -129,8 +129,8 @@ impl Index {
             return matches!((waiting, slot), (Slot::Incomplete, Slot::Ready(_)));
         }
         // While the node is joining, the floor may still fall below this number.
-        let floor_may_fall = self.phase == Phase::Joining && !self.has_log();
-        number >= session.positions.next() || self.store.takes(id, number) || floor_may_fall
+        let floor_may_fall = self.phase == Phase::Joining && !self.fills_log();
+        number >= session.positions.next() || self.fills_log() && self.store.takes(id, number) || floor_may_fall
     }
 
     fn accept(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8], slot: Slot) {

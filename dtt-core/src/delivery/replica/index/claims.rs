@@ -92,13 +92,13 @@ impl Index {
         let (Some((_, began)), Some((end, last))) = (marks(now, have).min(), marks(now, have).max()) else { return };
         // A keeper sends each old session that it holds, so its Have of one says nothing new of the predecessor.
         if let Some((session, end)) = have.previous
-            && self.has_log()
+            && self.fills_log()
             && (!is_from_keeper || began > self.window.met)
         {
             self.expect(now, SessionId { session, ..id }, end, have.author_has_log);
         }
         let window = self.window;
-        let has_log = self.has_log();
+        let has_log = self.fills_log();
         let is_caught_up = self.store.log.as_ref().is_some_and(|log| log.is_caught_up());
         let session = self.sessions.entry(id).or_default();
         let known_end = session.end();

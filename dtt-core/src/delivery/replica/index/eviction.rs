@@ -39,6 +39,24 @@ impl Index {
         evicted
     }
 
+    /// Takes back the progress that an outbox has made only in memory. If its program reads later, its log gets those messages in order.
+    pub(in crate::delivery::replica) fn rewind_forwarded(&mut self, now: Millis, offset: Millis) {
+        let forwarded: Vec<SessionId> =
+            self.sessions.keys().copied().filter(|id| id.author != self.own.author).collect();
+        for id in &forwarded {
+            let Some(session) = self.sessions.remove(id) else { continue };
+            self.waiting_bytes -= session.waiting.values().map(|(_, slot)| slot.size()).sum::<usize>();
+            self.deactivate(id);
+            self.pending.set(id, false);
+            self.proven.set(id, false);
+            self.emitted.set(id, false);
+        }
+
+        for id in forwarded {
+            self.import(now, offset, id);
+        }
+    }
+
     fn drop_session(&mut self, now: Millis, id: SessionId, published_at: Millis) {
         let Some(session) = self.sessions.remove(&id) else { return };
         probe::reached("session_evicted");

@@ -24,12 +24,19 @@ impl Index {
 
     /// The time since which the log has to hear of each session, also of those that the members have trimmed.
     pub(in crate::delivery::replica) fn log_reach(&self) -> Millis {
+        if self.only_forwards() {
+            return Millis::MAX;
+        }
+
         let start = self.window.log_start - ms(timers::RELAY_HORIZON);
         self.horizon.map_or(start, |horizon| start.max(horizon.at))
     }
 
     /// The numbers before `end` that the log would still take.
     pub(in crate::delivery::replica) fn holes(&self, id: &SessionId, end: u64) -> Ranges {
+        if self.only_forwards() {
+            return Ranges::default();
+        }
         self.store.holes(id, end).without(&Ranges::of(0, self.forgotten_end(id)))
     }
 

@@ -25,13 +25,21 @@ impl Index {
     /// Without a log, the first message of an unknown author has nothing to wait for.
     fn opens_its_author(&self, id: &SessionId) -> bool {
         let mut same_author = self.sessions.range(sessions_of(id.author, 0)).map(|(other, _)| other);
-        !self.has_log()
+        !self.fills_log()
             && self.sessions[id].positions.first_gossiped() == Some(0)
             && same_author.find(|other| other.signed == id.signed) == Some(id)
     }
 
     fn is_behind_earlier_session(&self, id: &SessionId) -> bool {
         self.config.in_order() && self.pending.before(id).is_some()
+    }
+
+    /// When the author's earlier sessions last made progress. A backlog arrives in order, so the wait for this session begins only then.
+    pub(in crate::delivery::replica) fn earlier_progress(&self, id: &SessionId) -> Millis {
+        let arriving = self.pending.first(id).unwrap_or(*id);
+        let earlier = [Some(arriving), self.proven.before(&arriving)].into_iter().flatten();
+        let earlier = earlier.filter(|other| other.session < id.session).filter_map(|other| self.sessions.get(&other));
+        earlier.map(|session| session.active_at).max().unwrap_or(Millis::MIN)
     }
 
     /// Whether live subscribers have got anything of a later session of the same author.
@@ -82,7 +90,7 @@ impl Index {
 
     /// The floor rule: live subscribers get the messages that are younger than the window.
     pub(super) fn set_floor(&mut self, id: &SessionId) {
-        let has_log = self.has_log();
+        let has_log = self.fills_log();
         // A program gets what it published in earlier runs only as history.
         let since = if id.author == self.own.author && !self.wants_history() { Millis::MAX } else { self.window.since };
         let Some(session) = self.sessions.get_mut(id).filter(|it| !it.positions.has_emitted()) else { return };
@@ -155,9 +163,10 @@ impl Index {
     /// Hands a message to the log, and to live subscribers if it `is_live`.
     fn deliver(&mut self, now: Millis, id: SessionId, number: u64, mut message: Message, is_live: bool) {
         let is_overtaken = self.is_overtaken(&id);
+        let only_forwards = self.only_forwards();
         let Some(session) = self.sessions.get_mut(&id) else { return };
         message.replayed = number < session.replay_end(&self.window);
-        if let Some(log) = &self.store.log {
+        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards) {
             let age = now - session.timeline.time_of(number).unwrap_or(now);
             log.append_message(Stored::new(&message.envelope, &message.content, message.replayed), age);
         }
@@ -173,7 +182,9 @@ impl Index {
                 self.urgency = Urgency::Immediate;
             }
         }
-        self.outputs.push_back(Output::Message(message));
+        if !only_forwards {
+            self.outputs.push_back(Output::Message(message));
+        }
     }
 
     /// Decides that the numbers from `first` to before `end` do not come in their turn. The log and the live subscribers each get a report
@@ -186,12 +197,13 @@ impl Index {
         end: u64,
         reason: Reason,
     ) {
+        let only_forwards = self.only_forwards();
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let owed = session.owed_from(&self.window);
         let is_proven = end <= session.positions.proven();
         let is_owed_to_log =
             session.is_owed_to_log || session.has_broken_offer || session.positions.proven() > 0 || end > owed;
-        if let Some(log) = &self.store.log {
+        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards) {
             if reason == Reason::TooLarge {
                 log.decline(&id, first);
             }
@@ -222,7 +234,7 @@ impl Index {
             author = %data_encoding::HEXLOWER.encode(&id.author[..5]), id.session, first, end, ?reason, ?reported,
             "messages are given up"
         );
-        if let Some(gap) = reported.and_then(|first| Gap::new(&id, first, end)) {
+        if let Some(gap) = reported.filter(|_| !only_forwards).and_then(|first| Gap::new(&id, first, end)) {
             self.missed = self.missed.saturating_add(gap.count);
             self.outputs.push_back(Output::Gap(gap));
         }

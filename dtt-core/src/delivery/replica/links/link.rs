@@ -66,6 +66,8 @@ pub(crate) struct Watch {
     /// The mode that the peer was last sent. `None` if its release knows none.
     pub(crate) ack_mode: Option<AckMode>,
     pub(crate) upload: Upload,
+    /// Whether the request has told the peer to leave this leaf's messages to its host.
+    pub(crate) has_other_host: bool,
 }
 
 /// The watches that have ended since the peer last responded.

@@ -137,7 +137,7 @@ impl Replica {
             }
         }
         if is_asking || has_met && (!self.syncs.is_empty() || self.demand.awaits_named_keepers) {
-            for keeper in self.links.required.clone() {
+            for keeper in self.named_keepers_to_ask() {
                 self.links.need(self.now, keeper);
             }
         }
@@ -189,7 +189,7 @@ impl Replica {
         let is_meeting_keeper =
             self.links.any_active(|link| link.is_neighbor() && link.is_keeper() && link.is_connecting());
         let has_willing = is_meeting_keeper || evidence.willing_neighbors(id, numbers) >= stores;
-        let is_slow = self.now >= since + self.neighbor_patience();
+        let is_slow = self.now >= self.stalled_since(since, id, numbers) + self.neighbor_patience();
         !has_willing || is_slow || evidence.state(id, numbers, Quorum::Any) != State::Pending && stores == 1
     }
 
@@ -248,7 +248,10 @@ impl Replica {
                 self.directory.link_to_all(self.now, &mut self.links);
             }
             match self.evidence().state(id, numbers, Quorum::Named) {
-                State::Pending => return None,
+                State::Pending => {
+                    self.bypass_slow_host(sync.since, id, numbers);
+                    return None;
+                }
                 State::Stranded => stranded += self.evidence().unconfirmed(id, numbers).count(),
                 State::Stored | State::StoredEarlier | State::Delivered => {}
             }

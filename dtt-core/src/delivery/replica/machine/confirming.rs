@@ -70,6 +70,8 @@ impl Replica {
         if state == State::Stored {
             return true;
         }
+
+        self.bypass_slow_host(since, &id, &message);
         if self.needs_distant_keepers(since, &id, &message, stores.max(1)) {
             if self.awaits_queries(call, confirm) {
                 return false;

@@ -31,13 +31,17 @@ impl Replica {
 
     /// Brings discovery's list of the other keepers up to date. Returns whether it has changed.
     pub(crate) fn update_known_keepers(&self, known: &mut Vec<KnownKeeper>) -> bool {
-        let listed = || self.directory.reachability().map(|(it, is_reachable)| (it.keeper, &it.address, is_reachable));
-        if listed().eq(known.iter().map(|it| (it.id, &it.address, it.is_reachable))) {
+        let listed = self.directory.other_entries();
+        let listed = listed.map(|entry| (entry.advertisement.keeper, entry.advertisement.version, entry.is_suspected));
+        if listed.eq(known.iter().map(|keeper| (keeper.id, keeper.version, keeper.is_suspected))) {
             return false;
         }
-        *known = listed()
-            .map(|(id, address, is_reachable)| KnownKeeper { id, address: address.clone(), is_reachable })
-            .collect();
+
+        known.clear();
+        for entry in self.directory.other_entries() {
+            let Advertisement { keeper, address, version, .. } = entry.advertisement.clone();
+            known.push(KnownKeeper { id: keeper, address, version, is_suspected: entry.is_suspected });
+        }
         true
     }
 
@@ -55,10 +59,15 @@ impl Replica {
     pub(super) fn advertise(&mut self) {
         let now = self.now;
         // Logs that are connected only through weaker members have to exchange their messages directly.
-        let has_weaker_neighbor = self.index.has_log() && self.links.any_active(|link| self.is_weaker_neighbor(link));
+        let has_weaker_neighbor = self.index.fills_log()
+            && self.takes_messages()
+            && self.links.any_active(|link| self.is_weaker_neighbor(link));
         let had_weaker_neighbor = std::mem::replace(&mut self.has_weaker_neighbor, has_weaker_neighbor);
         if has_weaker_neighbor && !had_weaker_neighbor {
-            self.visit_keepers();
+            let keepers = self.directory.others().filter(|keeper| !self.directory.has_left(keeper));
+            for keeper in keepers.collect::<Vec<_>>() {
+                self.visit(keeper);
+            }
             self.advertise_by(now);
         }
         if self.has_reconciled_neighbor() {

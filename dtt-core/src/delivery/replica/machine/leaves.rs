@@ -46,11 +46,16 @@ impl Replica {
     /// A node that begins to take messages catches up like one that was cut off.
     fn set_interest(&mut self, interest: Interest) {
         let took_messages = self.takes_messages();
+        let has_only_forwarded = self.index.only_forwards();
         self.index.interest = interest;
         self.run_by(self.now);
-        if self.takes_messages() == took_messages {
+
+        if has_only_forwarded {
+            self.index.rewind_forwarded(self.now, self.confirmed_offset.unwrap_or(self.offset));
+        } else if self.takes_messages() == took_messages {
             return;
         }
+
         // Each watch states which authors it is about.
         for peer in self.links.peers(|link| link.watch().is_some()) {
             self.links.open(peer).fetch.clear_offers();

@@ -13,6 +13,7 @@ use crate::{
         },
         timers::{self, ms},
     },
+    gossip::NeighborKind,
 };
 
 impl Replica {
@@ -32,7 +33,6 @@ impl Replica {
         let stamp = self.links.tick();
         self.links.open(peer).become_neighbor(stamp);
         self.retain_messages_for(peer);
-        self.directory.note_neighbor(&peer);
         self.may_refute = true;
         // Neighbors that joined meanwhile know nothing of the start of a long absence.
         let was_long_away = self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON));
@@ -44,12 +44,18 @@ impl Replica {
 
     pub(crate) fn remove_neighbor(&mut self, peer: PeerId, departure: Departure) {
         let clock = self.links.clock();
+        let was_sending_leaf = self.links.get(&peer).is_some_and(|link| link.kind() == NeighborKind::Leaf);
         if let Some(link) = self.links.get_mut(&peer) {
             link.end_neighborhood(clock);
         }
         let reasons = self.reasons(&peer);
         let is_source = reasons.contains(Reason::Source);
         match departure {
+            // It has another host, which fetches its messages.
+            Departure::Evicted if was_sending_leaf && self.is_keeper() && !is_source => {
+                self.watchers.end(&peer);
+                self.close_link(peer);
+            }
             // The watch goes on over the same connection, so an eviction causes no dial.
             Departure::Evicted if !self.is_paused && (is_source || reasons.contains(Reason::Fetch)) => {}
             Departure::Evicted | Departure::Disconnected if is_source => self.redial(peer),
@@ -62,8 +68,8 @@ impl Replica {
             }
             self.suspect(peer);
         }
-        if departure != Departure::Evicted {
-            self.directory.note_lost(peer);
+        if departure == Departure::Left {
+            self.directory.note_left(&peer);
         }
         self.index.backlog.remove_neighbor(&peer);
         self.isolated_since = (!self.has_neighbors()).then_some(self.now);
@@ -77,7 +83,7 @@ impl Replica {
         let Some(link) = self.links.get(peer) else { return Reasons::default() };
         let is_listed = self.directory.get(peer).is_some();
         let mut reasons = link.stored_reasons();
-        if !is_listed {
+        if !is_listed || link.is_failing() && self.directory.has_left(peer) {
             reasons.remove(Reason::Visit);
         }
         if self.catch_ups().any(|catch_up| catch_up.counts_on(link)) {

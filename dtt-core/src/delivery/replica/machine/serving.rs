@@ -36,9 +36,9 @@ impl Replica {
         self.load();
         self.note_accepted_clock();
         self.is_mixed |= !watch.has_log;
-        self.watcher_calls(peer);
         let task = self.new_task(peer);
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
+        self.watcher_calls(peer);
         self.set_ack_mode(task, watch.ack_mode);
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());
         if let Some(end) = own_end {
@@ -70,6 +70,10 @@ impl Replica {
 
     /// A watcher begins a round. If it is no neighbor, it may have messages that this keeper lacks.
     pub(in crate::delivery::replica) fn watcher_calls(&mut self, peer: PeerId) {
+        if self.watchers.of_peer(&peer).is_some_and(|watcher| watcher.has_other_host) {
+            return;
+        }
+
         let is_watched = self.links.get(&peer).is_some_and(|link| !link.is_failing());
         if self.capacity.is_some() && self.watch_back(peer) && !is_watched {
             self.restart(peer);

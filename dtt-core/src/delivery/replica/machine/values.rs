@@ -81,7 +81,7 @@ impl Replica {
         if let Replay::Unobserved { catch_up, began } | Replay::Observed { catch_up, began } = &mut replay
             && catch_up.has_ended(&self.index, &sources)
         {
-            replay = Replay::Ended(match catch_up.has_unreached_contact(&sources) {
+            replay = Replay::Ended(match catch_up.may_lack_old_values(&sources) {
                 true => Replayed::WrittenBefore(self.to_unix(*began) as u64),
                 false => Replayed::None,
             });
@@ -128,7 +128,7 @@ impl Replica {
         let has_untried_keeper = self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
         view.may_find_keeper = evidence.may_find_keeper() || has_untried_keeper && !evidence.is_offline();
         view.is_isolated = self.links.is_isolated();
-        view.replayed = if let Replay::Ended(replayed) = self.replay { replayed } else { Replayed::All };
+        view.replayed = self.replayed();
         view.named_keepers.clone_from(&self.links.required);
         let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.replayed);
         let deactivated = std::mem::take(&mut self.links.deactivated);
@@ -143,6 +143,19 @@ impl Replica {
             has_changed = true;
         }
         has_changed
+    }
+
+    fn replayed(&self) -> Replayed {
+        match &self.replay {
+            Replay::Ended(replayed) => *replayed,
+            // The contact that it waits for may be gone for good, and the leaves' new writes must not look old meanwhile.
+            Replay::Observed { catch_up, began }
+                if self.links.required.is_empty() && catch_up.has_heard_all_leaves(&self.links) =>
+            {
+                Replayed::WrittenBefore(self.to_unix(*began) as u64)
+            }
+            _ => Replayed::All,
+        }
     }
 
     fn open_link(&self, peer: &PeerId) -> Option<OpenLink> {

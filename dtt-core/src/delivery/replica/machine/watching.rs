@@ -26,7 +26,8 @@ use crate::{
 impl Replica {
     /// The request that begins a watch, and the summary that the responder's digests are compared with.
     pub(crate) fn begin_watch(&mut self, task: TaskId, is_neighbor: bool) -> (Watch, Summary) {
-        let has_log = self.index.has_log();
+        let has_log = self.index.fills_log();
+        let has_other_host = self.has_other_host(&task.peer);
         let own_from = self.own_from();
         // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
         let needs_receipts = |id: &SessionId| {
@@ -54,7 +55,8 @@ impl Replica {
             own_from,
             is_neighbor,
             digest: summary.digest(),
-            own_end: ledger::last_logged(&self.index).map(|(id, end)| (id.session, end)),
+            own_end: ledger::last_logged(&self.index).filter(|_| !has_other_host).map(|(id, end)| (id.session, end)),
+            has_other_host,
             only_authors,
             ack_mode: self.ack_mode,
         };
@@ -66,6 +68,7 @@ impl Replica {
                 link.stored_reasons().contains(Reason::Search) || link.source_for(Links::START).is_some();
             if let Some(open) = link.watch_mut() {
                 open.requested_at = Some(now);
+                open.has_other_host = has_other_host;
                 open.own_from = Some(own_from);
                 open.ack_mode = Some(watch.ack_mode);
                 open.round = Some(round);
@@ -160,6 +163,7 @@ impl Replica {
         let id = have.id;
         self.index.backlog.acknowledge(now, &task.peer, id, have.settled);
         if id.author == self.index.own.author || self.index.store.has_published(&id) {
+            self.note_stored_by(&task.peer, have);
             let link = self.links.get_mut(&task.peer).filter(|link| link.watch_number() == Some(task.number));
             self.ledger.note(now, &mut self.index, (task.peer, is_keeper), link, have);
             self.has_conflict |= id == self.index.own && self.ledger.has_conflict(id, task.peer);

@@ -56,13 +56,19 @@ fn each_release_reads_the_frames_of_the_other() {
         digest,
         own_end,
         only_authors: None,
+        has_other_host: false,
         ack_mode: Default::default(),
     };
     let old = OldWatch { has_log, horizon_ms, history, own_from, is_neighbor, digest };
     assert_compatible(
         old,
         watch(None),
-        Watch { only_authors: Some(vec![[4; 32]]), ack_mode: AckMode::Prompt, ..watch(Some((77, 3))) },
+        Watch {
+            only_authors: Some(vec![[4; 32]]),
+            ack_mode: AckMode::Prompt,
+            has_other_host: true,
+            ..watch(Some((77, 3)))
+        },
     );
     assert_eq!(WatchRequest::Round.to_bytes(), [0]);
 
@@ -93,6 +99,7 @@ fn only_a_watcher_that_asks_for_it_gets_the_frame_that_ends_an_old_watch() {
             digest: None,
             own_end,
             only_authors: None,
+            has_other_host: false,
             ack_mode: Default::default(),
         };
         let frames = swarm.with(keeper, |member, now| {

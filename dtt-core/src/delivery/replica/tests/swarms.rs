@@ -113,6 +113,7 @@ impl Swarm {
             digest: None,
             own_end: None,
             only_authors: None,
+            has_other_host: false,
             ack_mode: Default::default(),
         };
         let updates = self.with(at, |member, now| {

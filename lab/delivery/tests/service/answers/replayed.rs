@@ -86,18 +86,39 @@ fn an_old_command_is_replayed_whomever_a_door_meets_before_its_keeper() {
 }
 
 #[test]
+fn an_old_command_is_replayed_if_the_ticket_names_nobody_and_only_a_leaf_has_answered() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        let ticket = keeper.ticket();
+        set(&keeper, "door", "open").await.unwrap();
+        keeper.exit().await;
+
+        let other = world.peer().await.join_with(&ticket, with_options(JOB)).await;
+        let door = world.peer().await.meet_with(&other, with_options(JOB)).await;
+        let watch = watch(&door).await;
+        values(&door).await.unwrap();
+
+        let _keeper = restart(&machine, &door.invitation(), with_log()).await;
+        assert!(is_next_replayed(&watch).await);
+    });
+}
+
+#[test]
 fn a_stale_ticket_does_not_make_a_new_value_replayed() {
     simulate(async |mut world| {
-        let founder = world.peer().await.join(&Ticket::random()).await;
-        let ticket = founder.invitation();
-        founder.exit().await;
+        for options in ["delivery.publish_only=false", JOB] {
+            let founder = world.peer().await.join(&Ticket::random()).await;
+            let ticket = founder.invitation();
+            founder.exit().await;
 
-        let writer = world.peer().await.join(&ticket).await;
-        let watcher = world.peer().await.join(&ticket).await;
-        let watch = watch(&watcher).await;
-        values(&watcher).await.unwrap();
+            let writer = world.peer().await.join_with(&ticket, with_options(options)).await;
+            let watcher = world.peer().await.join_with(&ticket, with_options(options)).await;
+            let watch = watch(&watcher).await;
+            values(&watcher).await.unwrap();
 
-        set(&writer, "picture", vec![0; LARGE]).await.unwrap();
-        assert!(!is_next_replayed(&watch).await);
+            set(&writer, "picture", vec![0; LARGE]).await.unwrap();
+            assert!(!is_next_replayed(&watch).await, "{options}");
+        }
     });
 }

@@ -8,13 +8,13 @@ use super::{all_confirm, are_leaves_of, found_without_dht, introduce, start_toge
 use crate::{script::*, world::*};
 
 /// The manual's limit, from a keeper's return on.
-const HEALING: f64 = 90.0;
+pub(super) const HEALING: f64 = 90.0;
 
-fn ticket_of(members: &[&Member]) -> Ticket {
+pub(super) fn ticket_of(members: &[&Member]) -> Ticket {
     members[0].ticket().with_nodes(members.iter().map(|member| member.peer.node.addr())).unwrap()
 }
 
-fn are_neighbors(one: &Member, other: &Member) -> bool {
+pub(super) fn are_neighbors(one: &Member, other: &Member) -> bool {
     one.topic.neighbors().contains(&other.id())
 }
 

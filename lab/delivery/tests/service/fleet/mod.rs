@@ -1,9 +1,12 @@
 //! Many devices and their keepers.
 
 mod confirming;
+mod dialing;
+mod forwarding;
 mod healing;
 mod interest;
 mod leaves;
+mod outboxes;
 mod overload;
 mod scaling;
 

@@ -285,9 +285,10 @@ fn sync_answers_once_for_each_message_and_for_the_last_one_of_an_earlier_release
 }
 
 #[test]
-fn sync_waits_for_one_named_keeper_unless_that_declines() {
+fn sync_waits_for_one_named_keeper_and_for_the_next_if_that_declines() {
     let id = session(0);
-    for answer in [ack(id, 2), Have { declined: span(0, 2), ..claim(id, 2, 0) }] {
+    let declined = Have { declined: span(0, 2), ..claim(id, 2, 0) };
+    for (answer, state) in [(ack(id, 2), State::Stored), (declined, State::Pending)] {
         let mut author = Author::plain();
         author.links.required = vec![peer(2), peer(3)];
         author.meet(1, true);
@@ -296,6 +297,6 @@ fn sync_waits_for_one_named_keeper_unless_that_declines() {
         author.meet(2, true);
         assert_eq!(author.state(9000), State::Pending);
         author.hear(9000, 2, &answer);
-        assert_eq!(author.state(9000), State::Stored);
+        assert_eq!(author.state(9000), state);
     }
 }

@@ -399,6 +399,7 @@ pub(super) fn watch() -> Watch {
         digest: None,
         own_end: None,
         only_authors: None,
+        has_other_host: false,
         ack_mode: Default::default(),
     }
 }

@@ -110,8 +110,16 @@ fn subscribers_are_owed_what_follows_the_join_and_a_history_that_is_still_expect
         (History::Ended, true, (4, 6)),
     ] {
         let never = Millis::MAX;
-        let window =
-            Window { since: -3000, joined: 0, connected: 0, met: 1000, log_start: never, log_lagged: never, history };
+        let window = Window {
+            since: -3000,
+            joined: 0,
+            connected: 0,
+            met: 1000,
+            log_start: never,
+            log_lagged: never,
+            history,
+            age_error: 0,
+        };
         session.has_broken_offer = has_broken_offer;
         assert_eq!((session.owed_from(&window), session.short_wait_end(&window)), expected, "{history:?}");
         let before_the_session = Window { joined: -6000, ..window };
