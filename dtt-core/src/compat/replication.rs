@@ -97,6 +97,7 @@ impl Fallback for Client {
                     forgotten: None,
                     sends_caught_up: false,
                     takes_ack_mode: false,
+                    reports_downloads: false,
                 },
                 true,
             )

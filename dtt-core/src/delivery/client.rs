@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use super::{
     control::HasMessage,
     gate::Gate,
+    history,
     payloads::inline::{self, Transfer},
     replica::{Opener, TaskId, Verified, WantEnd},
     response_timer::ResponseTimer,
@@ -27,6 +28,7 @@ use crate::{
         time::{Instant, sleep, timeout, timeout_at},
     },
     config::MAX_PAYLOAD,
+    events::Subscribers,
     peers::{Control, Handlers, Response, StreamError},
     stats::Refusal,
     store::Begun,
@@ -66,6 +68,7 @@ pub(crate) trait Fallback {
 pub(crate) struct Client {
     pub(crate) delivery: Arc<Delivery>,
     pub(crate) control: Control,
+    pub(super) subscribers: Arc<Subscribers>,
     pub(crate) peer: EndpointId,
     pub(crate) task: TaskId,
     pub(crate) fetched: mpsc::Sender<Fetched>,
@@ -260,6 +263,7 @@ impl Client {
                 }
             }
             if let Some(message) = message {
+                history::wait_for_readers(&self.delivery, &self.subscribers, &message).await;
                 self.fetched.send(Fetched::Message(self.task, message.into())).await.or(Err(StreamError::Stopped))?;
                 deadline = Instant::now() + limit;
             }

@@ -22,6 +22,8 @@ mod gate;
 #[doc(hidden)]
 pub mod harness;
 #[cfg(feature = "net")]
+mod history;
+#[cfg(feature = "net")]
 mod payloads;
 #[cfg(feature = "net")]
 mod publisher;
@@ -45,6 +47,7 @@ pub(crate) use self::{
     cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
     gate::{Authors, Gate, Standing},
+    history::load_history,
     payloads::inline,
     publisher::Publisher,
     replica::{Purpose, SearchEvent},

@@ -96,7 +96,10 @@ impl Publisher {
                 // A conflict that shows later still ends the session.
                 let _ = Box::pin(timeout(limit, self.delivery.until(|replica| !replica.awaits_first_index()))).await;
             }
-            self.delivery.until(Replica::may_publish).await;
+
+            let has_room =
+                |replica: &Replica| content.len() <= self.max_inline || replica.has_room_for_payload(content.len());
+            self.delivery.until(|replica| replica.may_publish() && has_room(replica)).await;
         }
         let payload = (content.len() > self.max_inline).then(|| payloads.load(&content));
         if let Some(log) = log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {

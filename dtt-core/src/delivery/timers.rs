@@ -76,6 +76,8 @@ pub(crate) const OFFER_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(
 pub(crate) const BEHIND_AFTER: Duration = Duration::from_secs(1);
 /// Nobody waits for a neighbor that acknowledges too little for so long. It is less than the default `broadcast_timeout`.
 pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(4);
+/// A node that is downloading reports its progress this often.
+pub(crate) const DOWNLOAD_REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Nothing is retained for a neighbor that makes no progress in a session for so long.
 pub(crate) const BACKLOG_TIMEOUT: Duration = Duration::from_secs(120);
 

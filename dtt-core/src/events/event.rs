@@ -55,3 +55,9 @@ pub enum Event {
     /// [`Event::Missed`] with the author's session. It comes in its place after [`crate::Events::with_gaps`].
     Gap(Gap),
 }
+
+impl Event {
+    pub(super) fn content_bytes(&self) -> usize {
+        if let Self::Received(message) = self { message.content.len() } else { 0 }
+    }
+}

@@ -7,6 +7,8 @@ mod coalescing;
 #[cfg(feature = "net")]
 mod event;
 #[cfg(feature = "net")]
+mod history;
+#[cfg(feature = "net")]
 mod member;
 mod message;
 #[cfg(feature = "net")]
@@ -19,6 +21,7 @@ pub use self::message::{Gap, Message, MessageId, Origin};
 pub use self::{event::Event, member::Member, queue::Events};
 #[cfg(feature = "net")]
 pub(crate) use self::{
+    history::{Deferred, HistoryLimits},
     queue::{Keep, Queue},
     subscribers::{Status, Subscribers},
 };

@@ -13,9 +13,10 @@ use futures_util::Stream;
 use super::{
     coalescing::{coalesce, describes_state},
     event::Event,
+    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits},
     message::Gap,
 };
-use crate::base::sync::Unpoisoned;
+use crate::base::{sync::Unpoisoned, time::Instant};
 
 /// Bytes of messages that wait for a reader that may never come: a program that only sends has no reader.
 const UNCLAIMED_BYTES: usize = 4 << 20;
@@ -100,7 +101,7 @@ impl Drop for Events {
     fn drop(&mut self) {
         let mut state = self.queue.lock();
         state.closed = true;
-        let left = (std::mem::take(&mut state.events), state.waker.take());
+        let left = (std::mem::take(&mut state.events), state.waker.take(), state.history.take());
         let writer = state.writer.take();
         drop(state);
         drop(left);
@@ -143,6 +144,8 @@ pub(crate) struct State {
     /// Whether the reader has read everything at least once since it missed something.
     keeps_up: bool,
     has_gaps: bool,
+    /// Set until the reader has worked off its history.
+    history: Option<Box<History>>,
     closed: bool,
     waker: Option<Waker>,
     /// A producer that waits for capacity, or for the reader to be dropped.
@@ -183,18 +186,21 @@ impl Queue {
             return None;
         }
         for event in events.iter().filter(|event| self.filter.is_none_or(|filter| filter(event))) {
+            if state.push_behind_history(event, self.capacity) {
+                continue;
+            }
+
             if self.filter.is_some() && state.events.len() >= self.capacity + state.coalesced {
                 coalesce(&mut state.events);
                 state.coalesced = state.events.iter().filter(|event| describes_state(event)).count();
             }
             let capacity = self.capacity + state.coalesced;
-            let bytes = bytes_of(event);
+            let bytes = event.content_bytes();
             let is_large = |state: &State| state.unclaimed && state.bytes + bytes > UNCLAIMED_BYTES;
             while !state.events.is_empty() && (state.events.len() >= capacity || is_large(&state)) {
                 state.drop_oldest();
             }
-            state.bytes += bytes;
-            state.events.push_back(event.clone());
+            state.push_back(event.clone());
         }
         state.waker.take()
     }
@@ -202,6 +208,12 @@ impl Queue {
     pub(crate) fn close(&self) {
         let mut state = self.lock();
         state.closed = true;
+
+        let unread = state.history.take().map_or(0, |history| history.deferred_events());
+        if unread > 0 {
+            state.push_back(Event::Lagged(Some(unread)));
+        }
+
         let wakers = [state.waker.take(), state.writer.take()];
         drop(state);
         wakers.into_iter().flatten().for_each(Waker::wake);
@@ -238,7 +250,7 @@ impl Queue {
     pub(crate) fn would_overrun(&self, events: usize) -> bool {
         let state = self.lock();
         let is_too_much = !state.events.is_empty() && state.events.len() + events > self.capacity;
-        is_too_much && state.keeps_up && !state.closed
+        is_too_much && state.keeps_up && !state.closed && state.history.is_none()
     }
 
     pub(super) fn total_missed(&self) -> u64 {
@@ -268,7 +280,83 @@ impl Queue {
     }
 }
 
+/// See [`History`].
+impl Queue {
+    pub(super) fn begin_history(&self, limits: HistoryLimits) {
+        if self.filter.is_none() {
+            self.lock().history = Some(History::new(limits).into());
+        }
+    }
+
+    pub(super) fn awaits_history(&self) -> bool {
+        let state = self.lock();
+        state.history.is_some() && !state.unclaimed && History::needs_more(state.memory())
+    }
+
+    pub(super) fn holds_up_history(&self, others_wait: bool, now: Instant) -> bool {
+        let mut state = self.lock();
+        let queued = state.memory();
+        state.history.as_mut().is_some_and(|history| history.holds_up_fetch(queued, others_wait, now))
+    }
+
+    /// What has to be read from the log next. [`Queue::end_load`] takes the result.
+    pub(crate) fn begin_load(&self) -> Option<Vec<Deferred>> {
+        let mut state = self.lock();
+        let queued = state.memory();
+        state.history.as_mut()?.begin_load(queued)
+    }
+
+    /// Returns the waker of a reader that waits.
+    pub(crate) fn end_load(&self, events: Vec<Event>) -> Option<Waker> {
+        let mut state = self.lock();
+        state.history.as_mut()?.end_load();
+
+        for event in events {
+            state.push_back(event);
+        }
+        state.waker.take()
+    }
+}
+
 impl State {
+    fn memory(&self) -> usize {
+        self.bytes + self.events.len() * EVENT_OVERHEAD
+    }
+
+    fn push_back(&mut self, event: Event) {
+        self.bytes += event.content_bytes();
+        self.events.push_back(event);
+    }
+
+    /// Returns false if the queue has no history, or none anymore. Its capacity applies then.
+    fn push_behind_history(&mut self, event: &Event, capacity: usize) -> bool {
+        let queued = self.memory();
+        let Some(history) = &mut self.history else { return false };
+
+        let fits = self.events.len() <= capacity / 2 && (!self.unclaimed || self.bytes <= UNCLAIMED_BYTES / 2);
+        if history.is_complete() && fits || history.is_over_limit(queued) {
+            self.end_history();
+            return false;
+        }
+
+        if !history.defer(event, queued) {
+            self.push_back(event.clone());
+        }
+        true
+    }
+
+    fn end_history(&mut self) {
+        let deferred = self.history.take().map_or(0, |history| history.deferred_events());
+
+        // `Lagged` comes before all queued events, so those before the deferred ones go too.
+        while deferred > 0 && !self.events.is_empty() {
+            self.drop_oldest();
+        }
+        self.missed += deferred;
+        self.total_missed += deferred;
+        self.events.shrink_to_fit();
+    }
+
     fn pop(&mut self) -> Option<Event> {
         let missed = std::mem::take(&mut self.missed);
         if std::mem::take(&mut self.missed_unknown) {
@@ -278,6 +366,11 @@ impl State {
             return Some(Event::Lagged(Some(missed)));
         }
         let event = self.pop_front();
+        let queued = self.memory();
+        if let Some(history) = &mut self.history {
+            history.note_read(queued);
+        }
+
         if self.events.is_empty() {
             self.keeps_up = true;
             self.coalesced = 0;
@@ -294,7 +387,7 @@ impl State {
 
     fn pop_front(&mut self) -> Option<Event> {
         let event = self.events.pop_front()?;
-        self.bytes -= bytes_of(&event);
+        self.bytes -= event.content_bytes();
         Some(event)
     }
 
@@ -326,10 +419,6 @@ impl State {
             self.total_missed += 1;
         }
     }
-}
-
-fn bytes_of(event: &Event) -> usize {
-    if let Event::Received(message) = event { message.content.len() } else { 0 }
 }
 
 #[cfg(test)]

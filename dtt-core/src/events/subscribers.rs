@@ -5,11 +5,15 @@ use std::{
     task::Waker,
 };
 
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
-use super::{event::Event, queue::Queue};
+use super::{event::Event, history::HistoryLimits, queue::Queue};
 use crate::{
-    base::sync::Unpoisoned, discovery::TopicState, gossip::Membership, stats::TopicStats, transport::DuplicateKey,
+    base::{sync::Unpoisoned, time::Instant},
+    discovery::TopicState,
+    gossip::Membership,
+    stats::TopicStats,
+    transport::DuplicateKey,
 };
 
 #[derive(Debug)]
@@ -17,6 +21,7 @@ pub(crate) struct Subscribers {
     inner: Mutex<Inner>,
     status: watch::Sender<Status>,
     capacity: usize,
+    history: Option<HistoryLimits>,
     membership: Arc<Membership>,
     duplicate_key: Option<DuplicateKey>,
 }
@@ -41,12 +46,18 @@ pub(crate) enum Status {
 }
 
 impl Subscribers {
-    pub(crate) fn new(capacity: usize, membership: Arc<Membership>, duplicate_key: Option<DuplicateKey>) -> Self {
+    pub(crate) fn new(
+        capacity: usize,
+        history: Option<HistoryLimits>,
+        membership: Arc<Membership>,
+        duplicate_key: Option<DuplicateKey>,
+    ) -> Self {
         let inner = Mutex::new(Inner { subscribers: Vec::new(), has_history: false, lagged: 0 });
         Self {
             inner,
             status: watch::Sender::new(Status::Open(TopicState::LookingUp)),
             capacity,
+            history,
             membership,
             duplicate_key,
         }
@@ -79,6 +90,9 @@ impl Subscribers {
                 events.extend(inner.has_history.then_some(Event::HistoryEnd));
                 events.extend(self.is_key_in_use().then_some(Event::KeyInUse));
                 queue.push(&events);
+                if let Some(limits) = self.history.clone().filter(|_| !inner.has_history) {
+                    queue.begin_history(limits);
+                }
                 inner.subscribers.push(queue.clone());
             }
         }
@@ -107,6 +121,26 @@ impl Subscribers {
     /// Whether this many events would make a reader miss something although it has kept up so far.
     pub(crate) fn would_overrun(&self, events: usize) -> bool {
         self.lock().subscribers.iter().any(|queue| queue.would_overrun(events))
+    }
+
+    /// Whether the fetch of a history has to wait for a reader.
+    pub(crate) fn hold_up_history(&self, is_sync_waiting: bool) -> bool {
+        let mut inner = self.lock();
+        inner.remove_dropped();
+
+        let others_wait = is_sync_waiting || inner.subscribers.iter().any(|queue| queue.awaits_history());
+        let now = Instant::now();
+        // Each one is asked, so that the times of several stalled readers run side by side.
+        inner.subscribers.iter().filter(|queue| queue.holds_up_history(others_wait, now)).count() > 0
+    }
+
+    /// Set if the topic has a history and a log. It is notified when one of the [`Subscribers::queues`] needs messages from the log.
+    pub(crate) fn needs_load(&self) -> Option<Arc<Notify>> {
+        self.history.as_ref()?.needs_load.clone()
+    }
+
+    pub(crate) fn queues(&self) -> Vec<Arc<Queue>> {
+        self.lock().subscribers.clone()
     }
 
     /// Ends every subscription and releases the gossip topic.

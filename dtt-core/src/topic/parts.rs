@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     base::error::Result,
     discovery::{Context, Discovery},
-    events::Subscribers,
+    events::{HistoryLimits, Subscribers},
     gossip::Membership,
     stats::TopicCounters,
 };
@@ -34,6 +34,7 @@ impl Parts {
         Ok(Self {
             subscribers: Subscribers::new(
                 context.config.event_capacity(),
+                HistoryLimits::of(&context.config, context.keys.protocol()),
                 membership.clone(),
                 context.duplicate_key().cloned(),
             )

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     access::{Access, AccessState},
     base::{error::Result, sync_report::SyncOutcome, task, time::timeout},
-    delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent},
+    delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent, load_history},
     discovery::{
         KeepersInLog,
         findings::{Findings, KnownKeeper},
@@ -118,12 +118,16 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     if let Some(keepers) = saved_keepers.clone() {
         task::spawn(token.clone().run_until_cancelled_owned(keepers.run()));
     }
+    if let Some(log) = delivery.log.clone().filter(|_| subscribers.needs_load().is_some()) {
+        task::spawn(token.clone().run_until_cancelled_owned(load_history(log, subscribers.clone(), control.id())));
+    }
     values.start(control.clone(), token.clone());
-    task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));
+    task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers.clone(), policy, token));
     let driver = DeliveryDriver::new(
         delivery.clone(),
         gossip.clone(),
         control.clone(),
+        subscribers,
         sender.clone(),
         discovery.context.dht.clone(),
         policy,

@@ -136,6 +136,7 @@ impl Faulty {
                 own_end: Some((absurd(), absurd())),
                 only_authors: None,
                 has_other_host: false,
+                wants_downloads: false,
                 ack_mode: Default::default(),
             }
             .to_bytes(),

@@ -82,14 +82,23 @@ impl DeliveryDriver {
         let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
         let fetch = async move {
             let control = &control;
+            let received = &delivery.payloads.received_bytes;
             let plan = |progress: &Progress| {
                 let has_author_left = control.auth.has_left(&id.author);
                 let download = Download { id, number, source, has_author_left, is_online: dht.is_reached() };
-                delivery.update(|replica| replica.plan_download(&download, progress))
+                delivery.update(|replica| {
+                    let providers = replica.plan_download(&download, progress)?;
+                    for provider in &providers {
+                        replica.report_download(&provider.peer, received.get());
+                    }
+                    Ok(providers)
+                })
             };
             let request = |peer: PeerId, more| async move {
                 let peer = EndpointId::from_bytes(&peer).ok()?;
-                control.call(peer, &GetPayload(payload), Some(more)).await.ok().map(Response::frames)
+                let response =
+                    control.call_counted(peer, &GetPayload(payload), Some(more), Some(received.clone())).await;
+                response.ok().map(Response::frames)
             };
             let result = token.run_until_cancelled(delivery.payloads.fetch((id, number), payload, plan, request)).await;
             (serial, result.unwrap_or(Err(Stop::Postponed)))

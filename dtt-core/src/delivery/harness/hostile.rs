@@ -57,6 +57,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             forgotten: input.one_in(2).then(|| (session(swarm, input), number(input), age(input))),
             sends_caught_up: input.one_in(2),
             takes_ack_mode: true,
+            reports_downloads: true,
         }),
         3 => Update::Digests(vec![Digest { first: (0, [0; 4]), last: (time(swarm, input), [0xFF; 4]), digest: 0 }]),
         4 => {
@@ -85,6 +86,7 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
                 own_end: input.one_in(2).then(|| (time(swarm, input), number(input))),
                 only_authors: None,
                 has_other_host: false,
+                wants_downloads: false,
                 ack_mode: AckMode::Prompt,
             };
             Request::Watch(watch.to_bytes())

@@ -94,6 +94,20 @@ impl Backlog {
         }
     }
 
+    pub(super) fn set_reporting(&mut self, peer: &PeerId, reports_downloads: bool) {
+        if let Some(neighbor) = self.neighbors.get_mut(peer) {
+            neighbor.reports_downloads = reports_downloads;
+        }
+    }
+
+    pub(super) fn has_neighbor(&self, peer: &PeerId) -> bool {
+        self.neighbors.contains_key(peer)
+    }
+
+    pub(super) fn has_neighbors(&self) -> bool {
+        !self.neighbors.is_empty()
+    }
+
     pub(super) fn remove_neighbor(&mut self, peer: &PeerId) {
         let readers: Vec<_> = self.by_progress.extract_if(.., |(_, _, reader)| reader == peer).collect();
         for (_, id, _) in readers {
@@ -203,7 +217,14 @@ impl Backlog {
         self.release(&id);
     }
 
-    /// A neighbor has been sent so many bytes of a payload.
+    /// A neighbor has been sent so many bytes of a payload. They count toward its rate only if it does not report its downloads.
+    pub(super) fn note_served(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
+        if let Some(neighbor) = self.neighbors.get_mut(peer) {
+            neighbor.note_download(now, if neighbor.reports_downloads { 0 } else { bytes });
+        }
+    }
+
+    /// A neighbor has received so many bytes of payloads.
     pub(super) fn note_download(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
         if let Some(neighbor) = self.neighbors.get_mut(peer) {
             neighbor.note_download(now, bytes);

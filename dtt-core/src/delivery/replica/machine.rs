@@ -5,6 +5,7 @@
 mod ack_mode;
 mod answering;
 mod confirming;
+mod flow;
 mod keepers;
 mod leaves;
 mod legacy;
@@ -37,6 +38,7 @@ use super::{
     scheduler::{Run, Scheduler},
     search::Search,
     startup::Startup,
+    unreceived::Unreceived,
     watchers::Watchers,
 };
 use crate::{
@@ -68,6 +70,7 @@ pub(crate) struct Replica {
     directory: Directory,
     ledger: Ledger,
     uploads: Uploads,
+    unreceived: Unreceived,
     startup: Startup,
     search: Search,
     demand: Demand,
@@ -175,6 +178,7 @@ impl Replica {
             directory: Directory::new(topic, key),
             ledger: Ledger::new(config),
             uploads: Uploads::default(),
+            unreceived: Unreceived::default(),
             startup: Startup::new(delivery.history()),
             search: Search::new(),
             demand: Demand::default(),
@@ -292,26 +296,11 @@ impl Replica {
 
     pub(crate) fn publish(&mut self, id: SessionId, number: u64, message: Stored) {
         self.index.publish(self.now, id, number, message);
+        self.unreceived.note_published(self.now, number, self.index.backlog.has_neighbors());
         self.note_publication();
         if number == 0 {
             self.share_address();
         }
-    }
-
-    /// Whether the neighbors have acknowledged enough for another message.
-    pub(crate) fn may_publish(&self) -> bool {
-        self.index.backlog.may_publish(self.now, &self.index.own)
-    }
-
-    /// Whether a neighbor is still fetching this node's messages.
-    pub(crate) fn is_fetched(&self) -> bool {
-        self.index.backlog.is_fetched(self.now, &self.index.own)
-    }
-
-    /// A peer has been sent so many bytes of a payload.
-    pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
-        self.index.backlog.note_download(self.now, peer, bytes as u64);
-        self.note_upload_progress(peer);
     }
 
     /// The bytes of all live messages so far.

@@ -308,8 +308,16 @@ fn fetched_messages_are_announced_at_once_and_gossiped_ones_in_batches() {
 #[test]
 fn a_busy_author_that_waits_for_a_slow_neighbor_holds_no_other_author_up() {
     let (mut member, busy, quiet) = (Member::new(), session(2), session(3));
-    let (watch, hello) =
-        (member.watch, Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false });
+    let (watch, hello) = (
+        member.watch,
+        Hello {
+            keeper: None,
+            forgotten: None,
+            sends_caught_up: false,
+            takes_ack_mode: false,
+            reports_downloads: false,
+        },
+    );
     member.apply(|replica| replica.hello(watch, hello, false));
     member.wait(1);
     for number in 0..20 {
@@ -360,8 +368,13 @@ fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
     for is_trimmed in [false, true] {
         let mut member = Member::connected();
         let watch = member.watch;
-        let hello =
-            Hello { keeper: Some([u64::MAX; 3]), forgotten: None, sends_caught_up: false, takes_ack_mode: false };
+        let hello = Hello {
+            keeper: Some([u64::MAX; 3]),
+            forgotten: None,
+            sends_caught_up: false,
+            takes_ack_mode: false,
+            reports_downloads: false,
+        };
         for update in [Update::Hello(hello), Update::Synced(None)] {
             member.apply(|replica| replica.update(watch, true, update));
         }
@@ -383,8 +396,16 @@ fn a_peer_that_answers_again_after_an_outage_keeps_a_gap_open() {
         let (task, _) = member.want().unwrap();
         member.apply(|replica| replica.want_ended(task, WantEnd::Failed));
     }
-    let (watch, hello) =
-        (member.watch, Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false });
+    let (watch, hello) = (
+        member.watch,
+        Hello {
+            keeper: None,
+            forgotten: None,
+            sends_caught_up: false,
+            takes_ack_mode: false,
+            reports_downloads: false,
+        },
+    );
     for update in [Update::Hello(hello), Update::Synced(None)] {
         member.apply(|replica| replica.update(watch, false, update));
     }

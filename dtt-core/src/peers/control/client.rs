@@ -2,6 +2,7 @@
 
 use std::{
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -33,6 +34,7 @@ use crate::{
         timers,
         usage::OpenStream,
     },
+    stats::Counter,
 };
 
 /// Frames that the caller sends after its request, while it reads the response.
@@ -62,6 +64,17 @@ impl Control {
         request: &R,
         follow_up: Option<FollowUpQueue>,
     ) -> Result<Response, StreamError> {
+        self.call_counted(peer, request, follow_up, None).await
+    }
+
+    /// Like [`Control::call`], and adds the response's bytes to `received` as they arrive.
+    pub(crate) async fn call_counted<R: ControlRequest>(
+        &self,
+        peer: EndpointId,
+        request: &R,
+        follow_up: Option<FollowUpQueue>,
+        received: Option<Arc<Counter>>,
+    ) -> Result<Response, StreamError> {
         let log = move |error: &StreamError| R::log_failure(peer, error);
         let connection = self.connect_for::<R>(peer).await?;
         let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
@@ -76,6 +89,7 @@ impl Control {
             frames,
             follow_ups: follow_ups.fuse(),
             count: 0,
+            received,
             _open_stream: self.peers.usage().stream(&connection),
         };
         Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
@@ -141,6 +155,7 @@ struct Exchange {
     /// Has an item for each batch that was written. The response is read while a write waits.
     follow_ups: Fuse<BoxStream<'static, ()>>,
     count: usize,
+    received: Option<Arc<Counter>>,
     _open_stream: OpenStream,
 }
 
@@ -148,8 +163,9 @@ impl Exchange {
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, StreamError> {
         let mut deadline = Instant::now() + self.policy.frame_timeout;
         let frame = loop {
+            let next = future::poll_fn(|cx| poll_frame(&mut self.frames, self.received.as_deref(), cx));
             tokio::select! {
-                frame = timeout_at(deadline, self.frames.next()) => break frame?.transpose()?,
+                frame = timeout_at(deadline, next) => break frame?.transpose()?,
                 Some(()) = self.follow_ups.next() => deadline = Instant::now() + self.policy.frame_timeout,
                 () = sleep(timers::RESPONSE_PROBE_AFTER), if self.policy.probes => self.peers.probe(&self.peer, timers::RESPONSE_PROBE_AFTER),
             }
@@ -161,6 +177,21 @@ impl Exchange {
         }
         Ok(frame.map(|frame| (frame.freeze(), self)))
     }
+}
+
+fn poll_frame(
+    frames: &mut Frames,
+    received: Option<&Counter>,
+    cx: &mut Context<'_>,
+) -> Poll<Option<std::io::Result<BytesMut>>> {
+    let buffered = frames.read_buffer().len();
+    let polled = frames.poll_next_unpin(cx);
+
+    if let Some(received) = received {
+        let taken = if let Poll::Ready(Some(Ok(frame))) = &polled { frame.len() } else { 0 };
+        received.add((taken + frames.read_buffer().len()).saturating_sub(buffered) as u64);
+    }
+    polled
 }
 
 /// Writes the frames that follow a request. Dropping it finishes the stream.

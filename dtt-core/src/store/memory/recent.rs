@@ -104,6 +104,16 @@ impl MemoryStore {
         }
     }
 
+    /// The messages that have to go for the payloads to fit into `limit` bytes.
+    pub(crate) fn payloads_beyond(&self, limit: usize) -> impl Iterator<Item = (SessionId, u64)> {
+        let mut left = self.payload_bytes;
+        self.payloads.values().map_while(move |(id, number, _, content)| {
+            let is_over = left > limit;
+            left -= content.len();
+            is_over.then_some((*id, *number))
+        })
+    }
+
     pub(crate) fn payload(&self, wanted: &Detached) -> Option<Bytes> {
         self.payloads.values().find_map(|(_, _, payload, content)| (payload == wanted).then(|| content.clone()))
     }

@@ -69,6 +69,9 @@ pub struct Watch {
     /// Set by a leaf whose host is another keeper. The responder gets the leaf's messages from there, and does not watch the leaf.
     #[serde(deserialize_with = "trailing::or_default")]
     pub has_other_host: bool,
+    /// Asks for [`Update::Downloaded`].
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub wants_downloads: bool,
 }
 
 /// When a responder acknowledges the opener's own messages.
@@ -110,6 +113,8 @@ pub enum Update {
     Synced(#[serde(deserialize_with = "trailing::or_default")] Option<SearchStatus>),
     /// The responder has stored or declined all that the opener offers of its own messages, up to [`Watch::own_end`].
     CaughtUp,
+    /// The bytes of payloads that the responder has received from anybody since the last such frame.
+    Downloaded(u32),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +129,9 @@ pub struct Hello {
     /// Whether the responder follows an [`AckMode`].
     #[serde(deserialize_with = "trailing::or_default")]
     pub takes_ack_mode: bool,
+    /// Whether [`Update::Downloaded`] will come.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub reports_downloads: bool,
 }
 
 /// How far a member is with its search for other members.
@@ -304,7 +312,7 @@ impl Frame for Update {
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
             }
             Self::Synced(Some(SearchStatus::Ended { age_ms, .. })) => *age_ms <= MAX_AGE,
-            Self::Synced(_) | Self::CaughtUp => true,
+            Self::Synced(_) | Self::CaughtUp | Self::Downloaded(_) => true,
         }
     }
 }

@@ -13,6 +13,7 @@ mod durability;
 mod entropy;
 mod file_systems;
 mod fleet;
+mod history_pacing;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
@@ -29,6 +30,7 @@ mod replication;
 mod requests;
 mod script;
 mod slow;
+mod stalls;
 mod store;
 mod traffic;
 mod values;

@@ -36,6 +36,8 @@ pub(super) struct Neighbor {
     pub(super) downloaded_at: Option<Millis>,
     /// The downloaded bytes that it has not acknowledged yet. They must not count twice.
     downloaded: u64,
+    /// Releases before 9 do not.
+    pub(super) reports_downloads: bool,
     /// The queues that it reads.
     pub(super) reads: usize,
     pub(super) flow: Flow,
@@ -51,6 +53,7 @@ impl Neighbor {
             active_until: 0,
             downloaded_at: None,
             downloaded: 0,
+            reports_downloads: false,
             reads: 0,
             flow: Flow::Blocking,
         }
@@ -67,7 +70,7 @@ impl Neighbor {
     }
 
     pub(super) fn note_download(&mut self, now: Millis, bytes: u64) {
-        if self.downloaded_at.replace(now).is_none() {
+        if self.downloaded_at.replace(now).is_none() && !self.reports_downloads {
             self.deadline = now + self.timeout();
         }
         self.downloaded += bytes;
@@ -82,9 +85,16 @@ impl Neighbor {
 
     fn note_progress(&mut self, now: Millis, bytes: u64) {
         self.active_until = now + self.timeout();
+
         // A debt is carried, or each acknowledgment of a very slow neighbor would renew the wait.
-        let deadline = self.deadline.max(now - self.timeout()) + (bytes / MIN_BYTES_PER_MS) as Millis;
-        self.deadline = self.active_until.min(deadline);
+        let tolerance = self.tolerance();
+        let deadline = self.deadline.max(now - tolerance) + (bytes / MIN_BYTES_PER_MS) as Millis;
+        self.deadline = deadline.min(now + tolerance);
+    }
+
+    /// How far it may fall behind the least rate. Without reports, this node sees only its own share of a download.
+    fn tolerance(&self) -> Millis {
+        if self.reports_downloads { ms(timers::ACK_TIMEOUT) } else { self.timeout() }
     }
 
     /// Downloads show their progress only in large steps.

@@ -19,13 +19,19 @@ use crate::{
 };
 
 /// The retransmission cache holds so many of the largest payloads, unless `delivery.log_size` is more.
-const RECENT_PAYLOADS: usize = 16;
+const RECENT_PAYLOADS: usize = 32;
 
 fn payload_limit(config: &DeliveryConfig) -> usize {
     config.log_size().max(RECENT_PAYLOADS * config.max_payload())
 }
 
 impl Index {
+    /// Whether a new payload of this length would evict one of this node's own, from the number `first` on.
+    pub(in crate::delivery::replica) fn would_evict_own(&self, first: u64, length: usize) -> bool {
+        let room = payload_limit(&self.config).saturating_sub(length);
+        self.store.memory.payloads_beyond(room).any(|(id, number)| id == self.own && number >= first)
+    }
+
     /// This node has published a message.
     pub(in crate::delivery::replica) fn publish(&mut self, now: Millis, id: SessionId, number: u64, message: Stored) {
         let session = self.sessions.entry(id).or_default();

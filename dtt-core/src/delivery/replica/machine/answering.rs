@@ -40,6 +40,10 @@ impl Replica {
         outbox
     }
 
+    pub(crate) fn is_sync_waiting(&self) -> bool {
+        !self.syncs.is_empty()
+    }
+
     /// An outbox and `delivery.keepers` need the keepers' answers even if the node takes no messages.
     pub(crate) fn syncs_by_catch_up(&self) -> bool {
         self.takes_messages() || self.index.has_log() || !self.links.required.is_empty()

@@ -4,7 +4,6 @@ use super::Replica;
 use crate::{
     base::ids::PeerId,
     delivery::replica::{
-        backlog::Retained,
         catch_up::{CatchUp, Scope},
         index::Interest,
     },
@@ -75,15 +74,5 @@ impl Replica {
             self.retain_messages_for(neighbor);
             self.run_by(self.now);
         }
-    }
-
-    /// Keeps a backlog for a peer that is a neighbor and takes messages.
-    pub(super) fn retain_messages_for(&mut self, peer: PeerId) {
-        let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor()) else { return };
-        if link.kind() == NeighborKind::Leaf {
-            return self.index.backlog.remove_neighbor(&peer);
-        }
-        let can_fetch = link.is_connected() && !link.is_legacy() && self.index.config.log_size() > 0;
-        self.index.backlog.add_neighbor(peer, if can_fetch { Retained::All } else { Retained::Payloads });
     }
 }

@@ -78,7 +78,7 @@ impl Replica {
     pub(crate) fn payload_taken(&mut self, peer: &PeerId, payload: &Detached) {
         let sends_haves = self.links.get(peer).is_some_and(|link| link.is_connected() && !link.is_legacy());
         if !sends_haves && let Some((id, settled)) = self.index.backlog.after_payload(peer, payload) {
-            self.index.backlog.acknowledge(self.now, peer, id, settled);
+            self.note_settled(peer, id, settled);
         }
     }
 

@@ -71,7 +71,7 @@ impl Replica {
         if departure == Departure::Left {
             self.directory.note_left(&peer);
         }
-        self.index.backlog.remove_neighbor(&peer);
+        self.remove_reader(&peer, departure);
         self.isolated_since = (!self.has_neighbors()).then_some(self.now);
         // A paused node without neighbors sets no timer.
         self.answer_confirms();

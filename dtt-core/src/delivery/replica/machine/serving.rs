@@ -48,7 +48,13 @@ impl Replica {
         let forgotten = self.index.forgotten.map(|it| (it.id, it.end, age(self.now, it.published_at)));
         (
             task,
-            Hello { keeper: self.capacity, forgotten, sends_caught_up: own_end.is_some(), takes_ack_mode: true },
+            Hello {
+                keeper: self.capacity,
+                forgotten,
+                sends_caught_up: own_end.is_some(),
+                takes_ack_mode: true,
+                reports_downloads: watch.wants_downloads,
+            },
             reconciler,
         )
     }

@@ -57,6 +57,7 @@ impl Replica {
             digest: summary.digest(),
             own_end: ledger::last_logged(&self.index).filter(|_| !has_other_host).map(|(id, end)| (id.session, end)),
             has_other_host,
+            wants_downloads: is_neighbor,
             only_authors,
             ack_mode: self.ack_mode,
         };
@@ -96,6 +97,7 @@ impl Replica {
             Update::Keepers(advertisements, suspected) => self.merge_directory(advertisements, suspected),
             Update::Synced(search) => self.note_round(task, search),
             Update::CaughtUp => self.note_upload(task),
+            Update::Downloaded(bytes) => self.index.backlog.note_download(self.now, &task.peer, bytes.into()),
         }
         self.run_by(self.now);
     }
@@ -121,7 +123,7 @@ impl Replica {
         link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
         let misses_a_call = link.omits_acks_of(own_from);
         self.directory.note_response(&task.peer);
-        self.retain_messages_for(task.peer);
+        self.note_reader(task.peer, hello.reports_downloads);
         self.is_mixed |= hello.keeper.is_none();
         self.note_accepted_clock();
         if misses_a_call {
@@ -161,7 +163,7 @@ impl Replica {
     fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have) {
         let now = self.now;
         let id = have.id;
-        self.index.backlog.acknowledge(now, &task.peer, id, have.settled);
+        self.note_settled(&task.peer, id, have.settled);
         if id.author == self.index.own.author || self.index.store.has_published(&id) {
             self.note_stored_by(&task.peer, have);
             let link = self.links.get_mut(&task.peer).filter(|link| link.watch_number() == Some(task.number));

@@ -86,6 +86,7 @@ fn interrupt(swarm: &mut Swarm, reader: usize, keeper: usize) {
         forgotten: None,
         sends_caught_up: false,
         takes_ack_mode: false,
+        reports_downloads: false,
     });
     let id = swarm.id(keeper);
     swarm.link(reader, keeper);

@@ -57,6 +57,7 @@ fn each_release_reads_the_frames_of_the_other() {
         own_end,
         only_authors: None,
         has_other_host: false,
+        wants_downloads: false,
         ack_mode: Default::default(),
     };
     let old = OldWatch { has_log, horizon_ms, history, own_from, is_neighbor, digest };
@@ -67,13 +68,22 @@ fn each_release_reads_the_frames_of_the_other() {
             only_authors: Some(vec![[4; 32]]),
             ack_mode: AckMode::Prompt,
             has_other_host: true,
+            wants_downloads: true,
             ..watch(Some((77, 3)))
         },
     );
     assert_eq!(WatchRequest::Round.to_bytes(), [0]);
 
     let (keeper, forgotten) = (Some([1, 2, 3]), Some((session(1), 4, 5)));
-    let hello = |is_new| Update::Hello(Hello { keeper, forgotten, sends_caught_up: is_new, takes_ack_mode: is_new });
+    let hello = |is_new| {
+        Update::Hello(Hello {
+            keeper,
+            forgotten,
+            sends_caught_up: is_new,
+            takes_ack_mode: is_new,
+            reports_downloads: is_new,
+        })
+    };
     assert_compatible(OldUpdate::Hello { keeper, forgotten }, hello(false), hello(true));
 
     let listed = vec![Advertisement::sign(&TopicId::new("topic"), &key(1), 6, vec![7])];
@@ -100,6 +110,7 @@ fn only_a_watcher_that_asks_for_it_gets_the_frame_that_ends_an_old_watch() {
             own_end,
             only_authors: None,
             has_other_host: false,
+            wants_downloads: false,
             ack_mode: Default::default(),
         };
         let frames = swarm.with(keeper, |member, now| {

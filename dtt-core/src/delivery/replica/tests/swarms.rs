@@ -114,6 +114,7 @@ impl Swarm {
             own_end: None,
             only_authors: None,
             has_other_host: false,
+            wants_downloads: false,
             ack_mode: Default::default(),
         };
         let updates = self.with(at, |member, now| {

@@ -14,7 +14,8 @@ use crate::{
     wire::v2::replication::{Hello, SearchStatus, Update, Watch, WatchRequest},
 };
 
-pub(super) const PLAIN: Hello = Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false };
+pub(super) const PLAIN: Hello =
+    Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false, reports_downloads: false };
 pub(super) const KEEPER: Hello = Hello { keeper: Some([u64::MAX; 3]), ..PLAIN };
 
 /// The search of a member that has long been there.
@@ -400,6 +401,7 @@ pub(super) fn watch() -> Watch {
         own_end: None,
         only_authors: None,
         has_other_host: false,
+        wants_downloads: false,
         ack_mode: Default::default(),
     }
 }

@@ -1,0 +1,79 @@
+//! The inputs of flow control: who reads, how far each reader has come, and whether this node may publish.
+
+use super::Replica;
+use crate::{
+    base::ids::{PeerId, SessionId},
+    delivery::replica::{backlog::Retained, io::Departure},
+    gossip::NeighborKind,
+};
+
+impl Replica {
+    /// Whether the neighbors have acknowledged enough for another message.
+    pub(crate) fn may_publish(&self) -> bool {
+        self.index.backlog.may_publish(self.now, &self.index.own)
+    }
+
+    /// Whether a neighbor is still fetching this node's messages.
+    pub(crate) fn is_fetched(&self) -> bool {
+        self.index.backlog.is_fetched(self.now, &self.index.own)
+    }
+
+    /// A peer has been sent so many bytes of a payload.
+    pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
+        self.index.backlog.note_served(self.now, peer, bytes as u64);
+        self.note_upload_progress(peer);
+    }
+
+    /// Whether a new payload of this length leaves those in memory that a silent neighbor may come back for.
+    pub(crate) fn has_room_for_payload(&self, length: usize) -> bool {
+        let protected = self.unreceived.protected_from(self.now);
+        self.index.has_log() || protected.is_none_or(|first| !self.index.would_evict_own(first, length))
+    }
+
+    /// This node is downloading from a peer, and has received `total` bytes of payloads from all peers together.
+    pub(crate) fn report_download(&mut self, provider: &PeerId, total: u64) {
+        if let Some(watcher) = self.watchers.of_peer(provider) {
+            watcher.note_download(self.now, total);
+        }
+    }
+
+    pub(super) fn note_settled(&mut self, peer: &PeerId, id: SessionId, settled: u64) {
+        self.index.backlog.acknowledge(self.now, peer, id, settled);
+        if id == self.index.own && self.index.backlog.has_neighbor(peer) {
+            self.unreceived.acknowledge(self.now, settled);
+        }
+    }
+
+    /// Keeps a backlog for a peer that is a neighbor and takes messages.
+    pub(super) fn retain_messages_for(&mut self, peer: PeerId) {
+        let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor()) else { return };
+        if link.kind() == NeighborKind::Leaf {
+            return self.index.backlog.remove_neighbor(&peer);
+        }
+
+        let can_fetch = link.is_connected() && !link.is_legacy() && self.index.config.log_size() > 0;
+        self.index.backlog.add_neighbor(peer, if can_fetch { Retained::All } else { Retained::Payloads });
+    }
+
+    /// A peer has answered a watch.
+    pub(super) fn note_reader(&mut self, peer: PeerId, reports_downloads: bool) {
+        self.retain_messages_for(peer);
+        if self.index.backlog.has_neighbor(&peer) {
+            self.index.backlog.set_reporting(&peer, reports_downloads);
+            self.unreceived.note_return(self.now);
+        }
+    }
+
+    pub(super) fn remove_reader(&mut self, peer: &PeerId, departure: Departure) {
+        let was_reader = self.index.backlog.has_neighbor(peer);
+        self.index.backlog.remove_neighbor(peer);
+        if !was_reader || self.index.backlog.has_neighbors() {
+            return;
+        }
+
+        match departure {
+            Departure::Left | Departure::Evicted => self.unreceived.release(),
+            Departure::Dead | Departure::Disconnected => self.unreceived.note_vanished(self.now),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! A subscriber gets the history that it has asked for, at its own pace.
+
+use std::ops::Range;
+
+use dtt_core::{Event, Events};
+use tokio::time::{sleep, timeout};
+
+use crate::{script::*, world::*};
+
+const HISTORY: &str = "delivery.history_age=1d";
+const WITH_LOG: &str = "delivery.history_age=1d,log.path=/log";
+/// So many messages of this size are 30 MB.
+const COUNT: u32 = 1500;
+const SIZE: usize = 20_000;
+
+async fn keeper_of(world: &mut World, count: u32, size: usize) -> Member {
+    let keeper = Machine::new(world).found().await;
+    keeper.publish(numbered(0..count, size)).await;
+    sleep(seconds(60.0)).await;
+    keeper
+}
+
+/// The next message, report of a loss, or `HistoryEnd`.
+async fn next_of_history(events: &mut Events) -> Event {
+    loop {
+        match timeout(LONG, events.next()).await.unwrap().unwrap() {
+            Event::NeighborUp(_) | Event::NeighborDown(_) | Event::StateChanged(_) => {}
+            event => return event,
+        }
+    }
+}
+
+/// Takes this long for each message, and checks that the queue stays within its bound. Returns how often `HistoryEnd` came.
+async fn read_slowly(member: &Member, events: &mut Events, numbers: Range<u32>, pace: f64) -> u32 {
+    let mut ends = 0;
+    let mut next = numbers.start;
+    while next < numbers.end {
+        match next_of_history(events).await {
+            Event::HistoryEnd => ends += 1,
+            Event::Received(message) if number(&message) == next => {
+                next += 1;
+                if next.is_multiple_of(100) {
+                    let queued = member.topic.stats().queue_depth as usize * (message.content.len() + 512);
+                    assert!(queued < 12 << 20, "{queued} bytes");
+                    sleep(seconds(100.0 * pace)).await;
+                }
+            }
+            other => panic!("{other:?} in place of {next}"),
+        }
+    }
+    ends
+}
+
+#[test]
+fn a_slow_reader_gets_a_history_of_100_000_messages() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 100_000, 20).await;
+        let reader = world.peer().await.meet_with(&keeper, with_options(HISTORY)).await;
+        let mut events = reader.topic.subscribe();
+
+        assert_eq!(read_slowly(&reader, &mut events, 0..100_000, 0.003).await, 0);
+        assert_eq!(next_of_history(&mut events).await, Event::HistoryEnd);
+    });
+}
+
+#[test]
+fn a_reader_may_begin_late_and_rest_for_minutes_while_the_author_goes_on() {
+    simulate(async |mut world| {
+        for options in [HISTORY, WITH_LOG] {
+            let keeper = keeper_of(&mut world, COUNT, SIZE).await;
+            let reader = world.peer().await.meet_with(&keeper, with_options(options)).await;
+            sleep(seconds(100.0)).await;
+            assert_eq!(reader.topic.stats().received == COUNT.into(), options == WITH_LOG);
+
+            let mut events = reader.topic.subscribe();
+            read_slowly(&reader, &mut events, 0..300, 0.1).await;
+            assert_within(millis(keeper.publish(numbered(COUNT..COUNT + 100, SIZE))).await, 0..1000);
+            sleep(seconds(300.0)).await;
+
+            let ends = read_slowly(&reader, &mut events, 300..COUNT + 100, 0.1).await;
+            assert!(ends == 1 || next_of_history(&mut events).await == Event::HistoryEnd);
+        }
+    });
+}
+
+#[test]
+fn a_subscriber_that_never_reads_holds_up_sync_and_other_subscribers_for_5_s() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, COUNT, SIZE).await;
+        let alone = world.peer().await.meet_with(&keeper, with_options(HISTORY)).await;
+        let unhindered = millis(receives(&mut alone.topic.subscribe(), 0..COUNT)).await;
+        alone.exit().await;
+
+        for calls_sync in [true, false] {
+            let options = with_options(&format!("{HISTORY},delivery.max_payload=32KiB"));
+            let reader = world.peer().await.meet_with(&keeper, options).await;
+            let mut idle = reader.topic.subscribe();
+
+            let took = match calls_sync {
+                true => millis(async { assert!(sync(&reader).await) }).await,
+                false => millis(receives(&mut reader.topic.subscribe(), 0..COUNT)).await,
+            };
+            assert_within(took, unhindered + 4000..unhindered + 6000);
+            assert!(matches!(idle.try_next(), Some(Event::Lagged(Some(_)))));
+            reader.exit().await;
+        }
+    });
+}
+
+#[test]
+fn what_a_small_log_has_trimmed_or_a_closed_one_cannot_read_is_reported() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, COUNT, SIZE).await;
+        let reader = world.peer().await.meet_with(&keeper, with_options(&format!("{WITH_LOG},log.size=10MB"))).await;
+        let mut events = reader.topic.subscribe();
+        let mut unread = reader.topic.subscribe();
+        assert!(sync(&reader).await);
+
+        let mut next = 0;
+        let mut missed = 0;
+        while next < COUNT {
+            match next_of_history(&mut events).await {
+                Event::Received(message) if number(&message) == next => next += 1,
+                Event::Missed { first, count, .. } if first == next.into() => {
+                    next += count as u32;
+                    missed += count;
+                }
+                other => panic!("{other:?} in place of {next}"),
+            }
+        }
+        assert!((500..800).contains(&missed), "{missed}");
+
+        reader.close(false).await;
+        let last = std::iter::from_fn(|| unread.try_next()).last();
+        assert!(matches!(last, Some(Event::Lagged(Some(1000..)))));
+    });
+}
