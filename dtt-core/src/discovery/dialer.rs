@@ -82,7 +82,7 @@ impl Dialer {
                 self.running.remove(&peer);
             }
             Some(()) = OptionFuture::from(self.next_attempt.map(sleep_until)) => {}
-            () = self.discovery.found_nearby.notified() => {}
+            () = self.discovery.replan.notified() => {}
         }
         self.plan();
     }
@@ -211,7 +211,7 @@ pub(super) async fn dial_lan_members(discovery: Arc<Discovery>) {
     let mut joins = FuturesUnordered::new();
     loop {
         tokio::select! {
-            Some(_) = joins.next() => discovery.found_nearby.notify_one(),
+            Some(_) = joins.next() => discovery.replan.notify_one(),
             found = nearby.next(), if joins.len() < PARALLEL_DIALS => match found {
                 Some(member) if is_wanted(&member, nearby, &discovery) => {
                     context.clear_backoff(&member.id);

@@ -53,8 +53,8 @@ pub(crate) struct Discovery {
     pub(super) joins: Joins,
     /// Notified when the program has named members.
     pub(super) named: Notify,
-    /// Notified when a member on the local network has had its first dial.
-    pub(super) found_nearby: Notify,
+    /// Notified when a known peer may be due sooner than the dialer has planned.
+    pub(super) replan: Notify,
     clock_skew: Arc<ClockSkew>,
     redial_policy: OnceLock<Weak<dyn RedialPolicy>>,
 }
@@ -70,9 +70,16 @@ impl Discovery {
             counters,
             search: Search::default(),
             named: Notify::new(),
-            found_nearby: Notify::new(),
+            replan: Notify::new(),
             clock_skew: Arc::default(),
             redial_policy: OnceLock::new(),
+        }
+    }
+
+    /// The program asks for a peer.
+    pub(crate) fn clear_backoff(&self, peer: &EndpointId) {
+        if self.context.known_peers.table().clear_backoff(peer) {
+            self.replan.notify_one();
         }
     }
 

@@ -271,6 +271,11 @@ impl Table {
         }
     }
 
+    /// Returns whether the peer had one.
+    pub(crate) fn clear_backoff(&mut self, id: &EndpointId) -> bool {
+        self.entries.get_mut(id).and_then(|entry| entry.retry.take()).is_some()
+    }
+
     /// The failures so far may have been this node's own.
     pub(crate) fn reset_backoff(&mut self) {
         for entry in self.entries.values_mut() {

@@ -39,6 +39,8 @@ impl Topic {
         if member == features.control.id() {
             return Err(Error::argument("member", "it is this node itself"));
         }
+
+        self.inner.parts.discovery.clear_backoff(&member);
         let response = async {
             self.send_to(features, member, Liveness::Assume, content)
                 .await
