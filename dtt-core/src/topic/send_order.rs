@@ -2,6 +2,9 @@
 //!
 //! Calls that have to wait become tasks, which run in any order. These queues keep the order of the calls, and tell `sync`, `flush` and
 //! `backup` what to wait for.
+//!
+//! A Rust program may stop polling one call while it awaits another, as in the body of a loop over `buffer_unordered`. So no call may depend
+//! on the program's polling an earlier one.
 
 use std::{
     collections::BTreeMap,
@@ -12,11 +15,16 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, WeakShared, join_all},
+};
 use tokio::sync::Notify;
 
 use crate::base::{
     error::{Error, Result},
     sync::Unpoisoned,
+    task,
     time::{Instant, timeout},
 };
 
@@ -31,8 +39,10 @@ impl SendOrder {
     pub(super) fn barrier(&self) -> impl Future<Output = ()> {
         let next_broadcast = self.broadcasts.lock().next_number;
         let next_write = self.writes.lock().next_number;
+        let unordered: Vec<_> = self.broadcasts.lock().unordered.values().filter_map(WeakShared::upgrade).collect();
 
         async move {
+            join_all(unordered).await;
             self.broadcasts.until_none_before(next_broadcast).await;
             self.writes.until_none_before(next_write).await;
         }
@@ -51,6 +61,8 @@ struct State {
     next_number: u64,
     /// A call has a waker if it waits for its turn.
     calls: BTreeMap<u64, Option<Waker>>,
+    /// Those of the calls that a barrier polls itself.
+    unordered: BTreeMap<u64, WeakShared<BoxFuture<'static, ()>>>,
     stall: Option<Stall>,
 }
 
@@ -97,6 +109,24 @@ impl CallQueue {
         }
     }
 
+    /// Runs a call that waits for no other one. It is no task, since a broadcast that its caller has given up must not go out.
+    pub(super) async fn run_unordered<T: Send + 'static>(self: &Arc<Self>, mut call: BoxFuture<'static, T>) -> T {
+        if let Poll::Ready(result) = poll_once(&mut call).await {
+            return result;
+        }
+
+        let place = self.take_place();
+        let number = place.number;
+        let (work, result) = call.inspect(move |_| drop(place)).remote_handle();
+        let work = work.boxed().shared();
+        if let Some(weak) = work.downgrade() {
+            self.lock().unordered.insert(number, weak);
+        }
+
+        work.await;
+        result.await
+    }
+
     async fn until_none_before(&self, number: u64) {
         loop {
             let advanced = self.advanced.notified();
@@ -110,6 +140,21 @@ impl CallQueue {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unpoisoned()
     }
+}
+
+/// Runs a call that later ones wait for. If it has to wait itself, it goes on as a task, until its caller drops it.
+pub(super) async fn run_as_task<T: Send + 'static>(mut call: BoxFuture<'static, T>) -> T {
+    if let Poll::Ready(result) = poll_once(&mut call).await {
+        return result;
+    }
+
+    let (work, result) = call.remote_handle();
+    task::spawn(work);
+    result.await
+}
+
+async fn poll_once<T>(call: &mut BoxFuture<'static, T>) -> Poll<T> {
+    poll_fn(|cx| Poll::Ready(call.poll_unpin(cx))).await
 }
 
 /// A call's place in a queue, until it is dropped.
@@ -142,6 +187,7 @@ impl Drop for Place {
     fn drop(&mut self) {
         let mut state = self.queue.lock();
         state.calls.remove(&self.number);
+        state.unordered.remove(&self.number);
         if state.has_call_before(self.number) {
             return;
         }

@@ -51,12 +51,17 @@ impl Topic {
 
     /// Hands a message to the gossip layer when that has capacity. Returns the message's session and number.
     pub(super) async fn send(&self, content: Bytes, scope: Scope) -> Result<(u64, u64)> {
-        let (parts, size, limit) = (&self.inner.parts, content.len(), self.inner.outbound.max_size(scope));
+        let size = content.len();
+        let limit = self.inner.outbound.max_size(scope);
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        // Only for barriers: broadcasts in Rust do not wait for each other.
-        let _place = self.inner.send_order.broadcasts.take_place();
+
+        self.inner.send_order.broadcasts.run_unordered(Box::pin(self.clone().publish(content, scope))).await
+    }
+
+    async fn publish(self, content: Bytes, scope: Scope) -> Result<(u64, u64)> {
+        let parts = &self.inner.parts;
         self.resumed().await?;
         if let Some(access) = self.own_access() {
             access.ensure_writer(self.context().config.timeouts().broadcast_timeout() / 2).await?;

@@ -11,7 +11,7 @@ use crate::{
         error::{Error, Result},
         time::{Instant, timeout},
     },
-    topic::send_order::Place,
+    topic::send_order::{Place, run_as_task},
     values::{SetOptions, Value, ValueWatch, Values},
     wire::v2::{
         filter::{Filter, check_key},
@@ -37,7 +37,7 @@ impl Topic {
 
     /// [`Topic::set`] with a time limit, or with a wait for keepers. If that wait times out, the write has happened all the same.
     pub async fn set_with(&self, key: &str, content: impl Into<Bytes>, options: SetOptions) -> Result<()> {
-        self.begin_write(key.to_owned(), Some(content.into()), options).await
+        run_as_task(Box::pin(self.begin_write(key.to_owned(), Some(content.into()), options))).await
     }
 
     /// Deletes a key's value on every member. It is a write like [`Topic::set`], and the key keeps its place in `values.size`.
@@ -47,7 +47,7 @@ impl Topic {
 
     /// [`Topic::delete`] with a time limit, or with a wait for keepers.
     pub async fn delete_with(&self, key: &str, options: SetOptions) -> Result<()> {
-        self.begin_write(key.to_owned(), None, options).await
+        run_as_task(Box::pin(self.begin_write(key.to_owned(), None, options))).await
     }
 
     /// Not for programs: sets a value, or without a content deletes it. The write takes its place now, whenever it is first polled.

@@ -244,3 +244,32 @@ fn an_automatic_sync_leaves_the_report_of_a_loss_to_the_program() {
         assert_eq!(report(&author).await.0, SyncOutcome::Complete);
     });
 }
+
+#[test]
+fn a_future_that_the_program_has_stopped_polling_holds_up_no_other_call() {
+    simulate(async |mut world| {
+        let (keeper, author) = keeper_and(&mut world, with_log()).await;
+        let mut events = keeper.topic.subscribe();
+        suspend(&author).await;
+
+        let node = author.peer.node.clone();
+        let calls = author.call(|topic| async move {
+            let mut canceled = Box::pin(topic.broadcast(7_u32.to_le_bytes().to_vec()));
+            let mut broadcast = Box::pin(topic.broadcast(0_u32.to_le_bytes().to_vec()));
+            let mut write = Box::pin(topic.set("first", "1"));
+            timeout(seconds(0.1), join(&mut canceled, join(&mut broadcast, &mut write))).await.unwrap_err();
+            drop(canceled);
+            node.resume().await;
+
+            topic.set("second", "2").await.unwrap();
+            topic.flush().await.unwrap();
+            assert_eq!(topic.stats().sent, 1);
+
+            broadcast.await.unwrap();
+            write.await.unwrap();
+        });
+
+        timeout(seconds(2.0), calls).await.unwrap();
+        receives(&mut events, 0..1).await;
+    });
+}
