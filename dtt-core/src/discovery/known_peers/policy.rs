@@ -30,6 +30,8 @@ pub(crate) enum Need {
     Candidate,
     /// The same, but the peer is a leaf, or has closed before. If it runs, it dials by itself.
     Fallback,
+    /// Like the next one. But it may return with an empty disk, and must not wait behind the commands that have ended.
+    DepartedKeeper,
     /// The peer has closed in order, and dials when it returns.
     Departed,
 }
@@ -131,6 +133,8 @@ impl Table {
         let is_hosted_here = entry.kind == PeerKind::Leaf && self.profile.kind != PeerKind::Leaf;
         if !is_contact && !situation.lacks_neighbors {
             None
+        } else if has_departed && entry.kind == PeerKind::Keeper {
+            Some(Need::DepartedKeeper)
         } else if has_departed {
             Some(Need::Departed)
         } else if is_hosted_here || entry.last_contact == LastContact::ClosedEarlier {
@@ -180,7 +184,7 @@ impl Pace {
 
         // All leaves of a host that has failed would turn to the listed keepers at the same moment.
         let is_only_listed = entry.origin == Origin::Directory && entry.listing != Listing::Unlisted;
-        if retry.last_dial.is_none() && !self.has_neighbors && !is_only_listed && self.need != Need::Departed {
+        if retry.last_dial.is_none() && !self.has_neighbors && !is_only_listed && self.need < Need::DepartedKeeper {
             return retry.since;
         }
 
@@ -195,7 +199,7 @@ impl Pace {
         let sharing = if self.place < RETRIED_PEERS { 1 } else { (self.peers - RETRIED_PEERS).div_ceil(RETRIED_PEERS) };
 
         match (self.need, overdue) {
-            (Need::Departed, _) | (Need::Fallback, Some(_)) => long.max,
+            (Need::DepartedKeeper | Need::Departed, _) | (Need::Fallback, Some(_)) => long.max,
             (Need::Contact, Some(overdue)) if self.has_neighbors => long.after_failing_for(overdue),
             (Need::Contact, _) => short,
             _ if self.has_neighbors => timers::FEW_NEIGHBORS_BACKOFF.after_failing_for(failing_for) * sharing,

@@ -201,3 +201,14 @@ proptest! {
         prop_assert_eq!(node.table.plan(node.now, &mut node.rng).len(), 1);
     }
 }
+
+#[test]
+fn a_keeper_that_has_closed_does_not_wait_behind_the_commands_that_have_ended() {
+    let mut keeper = Node::new(Keeper, &[]);
+    for job in 1..=30 {
+        keeper.meet(job, Leaf).part(job, Closed);
+    }
+    keeper.meet(40, Keeper).part(40, Closed);
+
+    assert!(keeper.dials(30 * MINUTE).contains(&40));
+}
