@@ -4,6 +4,8 @@ usage: fleet.py server FOLDER                   creates the topic at its first s
        fleet.py id FOLDER                       prints the id of the device that has this folder
        fleet.py device FOLDER TICKET-FILE       prints each command once, also those that were sent while it was off
 
+A device skips the commands from before its first start, so its clock and the server's must be set by then.
+
 Each program keeps its key and its log in its FOLDER. What you type at the server is sent to all devices, except:
 
 /admit ID       lets a device join as a reader
@@ -16,6 +18,7 @@ import asyncio
 import contextlib
 import os
 import sys
+import time
 from pathlib import Path
 
 from chat import node_config, printable, read_lines
@@ -36,6 +39,15 @@ def stored_key(folder: Path) -> dtt.SecretKey:
         folder.mkdir(parents=True, exist_ok=True)
         save(file, dtt.SecretKey.generate().to_bytes())
     return dtt.SecretKey(file.read_bytes())
+
+
+def first_start(folder: Path) -> float:
+    file = folder / "first-start"
+    if not file.exists():
+        # A device that has run commands before is owed all that follow.
+        since = 0 if (folder / "cursor").exists() else time.time()
+        save(file, str(since).encode())
+    return float(file.read_text())
 
 
 async def obey(topic: dtt.Topic, line: str) -> None:
@@ -67,10 +79,15 @@ async def device(folder: Path, ticket: dtt.Ticket) -> None:
     saved = folder / "cursor"
     cursor = int(saved.read_text()) if saved.exists() else None
     node = dtt.Node(node_config(), secret_key=stored_key(folder))
+    since = first_start(folder)
     async with node, node.join(ticket, log=folder / "log") as topic:
         async for event in topic.events(after=cursor):
             if isinstance(event, dtt.Received):
-                print("command:", printable(event.content.decode(errors="replace")), flush=True)
+                # A new log fetches all old messages, and a new device must not run last month's "factory reset".
+                if event.sent_at is not None and event.sent_at.timestamp() < since:
+                    print("skipped a command from before the first start", flush=True)
+                else:
+                    print("command:", printable(event.content.decode(errors="replace")), flush=True)
                 save(saved, str(event.cursor).encode())
             elif isinstance(event, dtt.Missed | dtt.Lagged):
                 print("some commands are missing", flush=True)

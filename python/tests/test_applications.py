@@ -340,13 +340,21 @@ def test_a_fleet_gets_its_commands_and_a_stolen_device_does_not(start: Callable[
     file = tmp_path / "server/ticket"
     server = start("fleet.py", "server", file.parent)
     ids = {name: start("fleet.py", "id", tmp_path / name).until("") for name in ("kept", "stolen")}
-    server.type(*(f"/admit {device}" for device in ids.values()), "/admit nobody", "one")
+    server.type(*(f"/admit {device}" for device in ids.values()), "/admit nobody", "factory reset")
     server.until("failed: ")
-    server.until("done: one")
+    server.until("done: factory reset")
     kept, stolen = (start("fleet.py", "device", tmp_path / name, file) for name in ids)
+    kept.until("skipped a command")
+    stolen.until("skipped a command")
+    cursor = tmp_path / "kept/cursor"
+    eventually(cursor.exists, "the device saves its cursor")
+    skipped = cursor.read_text()
+
+    server.type("one")
     kept.until("command: one")
     stolen.until("command: one")
-    eventually((tmp_path / "kept/cursor").exists, "the device saves its cursor")
+    assert "command: factory reset" not in kept.printed
+    eventually(lambda: cursor.read_text() != skipped, "the device saves its cursor")
     assert kept.end(ctrl_c) == 0
 
     server.type(f"/remove {ids['stolen']}", "two")
