@@ -121,7 +121,8 @@ func (t *Topic) Subscribe() (*Subscription, error) {
 // after a cursor, which is that of the last message that the program has dealt with, or 0 for all. Then it has what comes.
 //
 // Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as a
-// member still has it, and so do this node's own messages. A program that is slow misses nothing. Save the cursor after each message:
+// member still has it, and so do this node's own messages. A program that is slow misses only what the log
+// trims before it is read, which is reported. Save the cursor after each message:
 // if the program ends in between, it gets that message again.
 func (t *Topic) SubscribeAfter(cursor uint64) (*Subscription, error) {
 	return t.subscribe(func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {

@@ -179,7 +179,7 @@ export class Topic implements AsyncIterable<Event> {
    *
    * With `after`, a topic with a log goes on where the program stopped: it gives every message after this `cursor`, and then what comes.
    * `null` stands for all of the log. Each message comes once, those of an author in their order, and also this node's own messages. A slow
-   * reader misses nothing.
+   * reader misses only what the log trims before it is read, which is reported.
    */
   events(options?: Waiting & { after?: string | null }): Events {
     return new Events(

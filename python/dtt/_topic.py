@@ -124,7 +124,8 @@ class BaseTopic:
         With ``after``, a topic with a log goes on where the program stopped: it gives every message after this
         :attr:`Received.cursor`, and then what comes. None stands for all of the log. Each message comes once, those of an
         author in their order. What was said while this node was away comes too, and so do this node's own messages. A slow
-        reader misses nothing. If the program ends between dealing with a message and saving its cursor, it gets that
+        reader misses only what the log trims before it is read, and then gets :class:`Missed` or :class:`Lagged`.
+        If the program ends between dealing with a message and saving its cursor, it gets that
         message again. :class:`HistoryEnd` comes when everything has come that was said before this node joined. Without a
         log (``log`` of :class:`JoinOptions`), it raises InvalidArgumentError.
         """

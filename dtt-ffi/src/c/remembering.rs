@@ -22,7 +22,8 @@ use super::{
 /// then what comes. `cursor` is dtt_event_cursor of the last message that the program has dealt with, or 0 for all of the log.
 ///
 /// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as a
-/// member still has it, and so do this node's own messages. A reader that is slow misses nothing. If the program ends after it has
+/// member still has it, and so do this node's own messages. A reader that is slow misses only what the log
+/// trims before it is read, which is reported. If the program ends after it has
 /// dealt with a message and before it has saved the cursor, it gets that message again. DTT_EVENT_HISTORY_END comes when everything has
 /// come that was said before this node joined. Free the queue with dtt_events_free. Any
 /// thread. DTT_OK, DTT_INVALID_ARGUMENT if the topic has no log (the option `log.path`), DTT_NULL, DTT_BAD_HANDLE.

@@ -333,7 +333,8 @@ public class Topic internal constructor(
      * which is [Message.cursor] of the last message that the program has dealt with, or 0 for all. Then it has what comes.
      *
      * Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as
-     * a member still has it, and so do this node's own messages. A reader that is slow misses nothing. If the program ends between
+     * a member still has it, and so do this node's own messages. A reader that is slow misses only what the log
+     * trims before it is read, which is reported. If the program ends between
      * dealing with a message and saving its cursor, it gets that message again. [Event.HistoryEnd] comes when everything has come that
      * was said before this node joined.
      *
