@@ -20,6 +20,9 @@ RECORD = "sub-cursor"
 #: The record with the path and the identity that the log had when its cursor file was made.
 ORIGIN = "sub-cursor-origin"
 
+#: The record that tells a cursor of 0 on an empty topic from that of a run that never caught up.
+CAUGHT_UP = "sub-cursor-caught-up"
+
 #: How often a cursor that has moved is stored in the log, in seconds.
 CHECKPOINT_INTERVAL = 1
 
@@ -84,6 +87,16 @@ class CursorFile:
         self._file = self._path.open("r+b", buffering=0)
         self._in_log: int | None = None
         self._checkpoint_at = time.monotonic()
+
+    def is_set(self) -> bool:
+        """Whether an earlier run has printed a message or caught up."""
+        return self.cursor != 0 or _wait.block(self._topic._native.log_record(CAUGHT_UP)) is not None
+
+    def set(self, cursor: int) -> None:
+        """Saves the cursor at which the first run has caught up."""
+        self.save(cursor)
+        if cursor == 0:
+            _wait.block(self._topic._native.set_log_record(CAUGHT_UP, b"1"))
 
     def save(self, cursor: int) -> None:
         """The cursor survives the process at once, and a loss of power after :meth:`close`."""

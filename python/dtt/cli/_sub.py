@@ -4,17 +4,31 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import functools
+import itertools
+import math
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime, timezone
 
 import dtt
 from dtt import blocking
-from dtt.cli import MISSING, NOBODY, Failed, _content, _history, _job, _options, _session, _signals, _streams
+from dtt.cli import (
+    MISSING,
+    NOBODY,
+    Failed,
+    _content,
+    _history,
+    _job,
+    _options,
+    _selection,
+    _session,
+    _signals,
+    _streams,
+)
 from dtt.cli._cursor import CursorFile
+from dtt.cli._selection import Omitted, Selection
 
 #: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
 NEIGHBOR_TIMEOUT = 30
@@ -31,28 +45,51 @@ def run(options: argparse.Namespace) -> int:
     signals, target = _session.exit_on_signals(), _session.Target(options)
     config = target.config.topics
     log = None if config.protocol == "v1" else options.log or config.log.path
-    if options.resume or options.until_caught_up:
+    if options.resume or options.until_caught_up or options.since is not None:
         _session.require_v2(options, target.config)
+
     if log is None:
         _check_without_log(options, config.delivery)
-    with target.hold(history=options.history) as (topic, share):
-        if log is None:
+        history = options.history if options.since is None else _selection.history_since(options.since)
+        with target.hold(history=history) as (topic, share):
             own = _OwnMessages(is_signed=not config.unsigned_messages)
             # Only the first subscriber gets the events since the join, and a check of the topic's health subscribes too.
-            events = _events(topic, options, None)
+            events = _polled(_events(topic, options, None), own.take)
             share(own.put)
-            return _print(topic, events, options, signals, None, None, pending=own.take)
-        if options.resume:
-            with contextlib.closing(CursorFile(log, topic)) as saved:
-                share(None)
-                return _print(topic, _events(topic, options, saved.cursor), options, signals, saved.cursor, saved)
-        after = _history.start(topic, options.history or 0) if options.after is None else options.after
-        # A log that has run before is owed all that it has missed.
-        is_new = _history.start(topic, 0) == 0
+            return _print(topic, Selection(options.since).apply(events), options, signals, None, None)
+
+    with target.hold(history=options.history) as (topic, share), contextlib.ExitStack() as stack:
+        saved = stack.enter_context(contextlib.closing(CursorFile(log, topic))) if options.resume else None
         share(None)
-        start, lags = _history_start(topic, options, after) if options.history and is_new else (0, [])
-        pending = functools.partial(next, iter(lags), None)
-        return _print(topic, _events(topic, options, after), options, signals, after, None, start, pending)
+
+        after, selection, lags = _start_in_log(topic, options, config.delivery, saved)
+        events = itertools.chain(lags, _polled(_events(topic, options, after)))
+        return _print(topic, selection.apply(events), options, signals, after, saved)
+
+
+def _start_in_log(
+    topic: blocking.Topic, options: argparse.Namespace, delivery: dtt.DeliveryConfig, saved: CursorFile | None
+) -> tuple[int, Selection, list[dtt.Lagged]]:
+    """The cursor to read from, which messages to print, and the losses that were reported meanwhile."""
+    count, since = _selection.wanted(options, delivery)
+    if options.after is not None:
+        return options.after, Selection(), []
+    if saved is not None and (saved.is_set() or (count is None and since is None)):
+        return saved.cursor, Selection(), []
+    if options.since is not None:
+        return _selection.cursor_before(topic, options.since), Selection(options.since), []
+
+    # A log that has run before is owed all that it has missed.
+    if _history.start(topic, 0) != 0:
+        after = _history.start(topic, count or 0)
+        if since is None:
+            return after, Selection(), []
+        return min(after, _selection.cursor_before(topic, since)), Selection(since, after + 1), []
+
+    if count:
+        first, lags = _history_start(topic, options, count)
+        return 0, Selection(since, first), lags
+    return 0, Selection() if since is None else Selection(since, math.inf), []
 
 
 class _OwnMessages:
@@ -98,13 +135,13 @@ class _OwnMessages:
             return dtt.Lagged(missed)
 
 
-def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: int) -> tuple[int, list[dtt.Lagged]]:
+def _history_start(topic: blocking.Topic, options: argparse.Namespace, count: int) -> tuple[int, list[dtt.Lagged]]:
     """A log catches up from the oldest message on, so the newest are known only afterward. Returns the cursor of the
-    first one of --history, or 0 if none has to be left out, and the losses that were reported meanwhile."""
+    first of ``count``, or 0 if none has to be left out, and the losses that were reported meanwhile."""
     lags: list[dtt.Lagged] = []
-    newest: deque[int] = deque(maxlen=options.history + 1)
+    newest: deque[int] = deque(maxlen=count + 1)
     last = time.monotonic()
-    with _events(topic, options, after) as events:
+    with _events(topic, options, 0) as events:
         while not isinstance(event := _next(events), dtt.HistoryEnd):
             if isinstance(event, dtt.Received):
                 last = time.monotonic()
@@ -119,7 +156,7 @@ def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: in
                 break
             _streams.check_reader()
             _check_idle(topic, options, idle)
-    return newest[1] if len(newest) > options.history else 0, lags
+    return newest[1] if len(newest) > count else 0, lags
 
 
 def _check_without_log(options: argparse.Namespace, delivery: dtt.DeliveryConfig) -> None:
@@ -127,35 +164,35 @@ def _check_without_log(options: argparse.Namespace, delivery: dtt.DeliveryConfig
         flag = "--resume" if options.resume else "--after"
         raise dtt.InvalidArgumentError(f"{flag}: a cursor is a place in a log, so --log is needed as well")
     history = (delivery.history or delivery.history_age) if options.history is None else options.history
-    if options.until_caught_up and not history:
-        raise dtt.InvalidArgumentError("--until-caught-up: --log, or --history of at least 1, is needed as well")
+    if options.until_caught_up and not history and options.since is None:
+        raise dtt.InvalidArgumentError(
+            "--until-caught-up: --since, --log, or --history of at least 1, is needed as well"
+        )
 
 
 def _print(
     topic: blocking.Topic,
-    events: dtt.Events,
+    events: Iterator[dtt.Event | Omitted | None],
     options: argparse.Namespace,
     signals: _signals.Handler,
     after: int | None,
     saved: CursorFile | None,
-    history_start: int = 0,
-    pending: Callable[[], dtt.Event | None] = lambda: None,
 ) -> int:
-    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. ``pending`` gives
-    events that do not come from the subscriber. Returns the exit code."""
+    """Prints the events that follow a cursor, which is None without a log. Returns the exit code."""
     last = time.monotonic()
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
+    # A saved cursor ends the selection for later runs, so it passes omitted messages only after all of them have come.
+    is_first_run = saved is not None and not saved.is_set()
+    omitted_until = after or 0
     while options.count is None or count < options.count:
         if saved is not None:
             saved.checkpoint()
-        event = pending() or _next(events)
-        if isinstance(event, dtt.Received) and (event.cursor or 0) >= history_start:
-            history_start = 0
-        if history_start and (isinstance(event, dtt.Missed) or (isinstance(event, dtt.Received) and event.replayed)):
+        event = next(events)
+        if isinstance(event, Omitted) and event.message.replayed:
+            omitted_until = event.message.cursor or omitted_until
             last = time.monotonic()
-            continue
-        if isinstance(event, dtt.Received):
+        elif isinstance(event, dtt.Received):
             if saved is None or event.cursor is None:
                 _show(event, options)
             else:
@@ -170,6 +207,8 @@ def _print(
             code = MISSING
             trailing_gaps.append(event)
         elif isinstance(event, dtt.HistoryEnd):
+            if saved is not None and is_first_run:
+                saved.set(max(saved.cursor, omitted_until))
             if saved is not None and trailing_gaps:
                 _skip_reported(topic, saved, trailing_gaps)
             if options.until_caught_up:
@@ -205,6 +244,12 @@ def _events(topic: blocking.Topic, options: argparse.Namespace, after: int | Non
     is_polled = options.wait is not None or (after is None and options.key_file is not None)
     timeout = 0.1 if is_polled else _streams.READER_POLL_INTERVAL
     return topic.events(timeout) if after is None else topic.events(timeout, after=after)
+
+
+def _polled(events: dtt.Events, pending: Callable[[], dtt.Event | None] = lambda: None) -> Iterator[dtt.Event | None]:
+    """Gives None after each timeout. ``pending`` gives events that do not come from the subscriber."""
+    while True:
+        yield pending() or _next(events)
 
 
 def _next(events: dtt.Events) -> dtt.Event | None:

@@ -1,0 +1,70 @@
+"""The argument of ``--since``: a duration, or a time in ISO 8601."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from datetime import datetime, timedelta, timezone
+
+from dtt import _dtt
+
+#: Before Python 3.11, ``fromisoformat`` takes neither ``Z`` nor the output of ``date -Ins``.
+ISO_TIME = re.compile(
+    r"(?P<year>\d{4})(?P<hyphen>-?)(?P<month>\d\d)(?P=hyphen)(?P<day>\d\d)"
+    r"(?:[T ](?P<hour>\d\d)(?::?(?P<minute>\d\d)(?::?(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)?)?"
+    r" ?(?P<zone>Z|UTC|[+-]\d\d(?::?\d\d)?)?)?",
+    re.ASCII,
+)
+#: Such as 01/02/2027, 08:00, or a number, which could be seconds, a year or a Unix time.
+AMBIGUOUS = re.compile(r"\d+|\d\d?:\d\d.*|\d\d?[-/.]\d\d?([-/.]\d*)?([ T]\d.*)?")
+FORMS = "a duration such as 2h, or a time such as '2027-01-31 08:00'"
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+
+def ago(seconds: float) -> datetime:
+    """No ``sent_at`` is before the epoch, so a longer duration ends there."""
+    now = datetime.now(timezone.utc)
+    return EPOCH if seconds >= now.timestamp() else now - timedelta(seconds=seconds)
+
+
+def parse(text: str) -> datetime:
+    """The time that the argument names, with a zone."""
+    text = text.strip()
+    if AMBIGUOUS.fullmatch(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is ambiguous: write {FORMS}")
+
+    if match := ISO_TIME.fullmatch(text.upper()):
+        try:
+            return _time_of(match)
+        except (ValueError, OverflowError, OSError) as error:
+            raise argparse.ArgumentTypeError(f"{text!r} is no valid time: {error}") from None
+
+    seconds = _dtt.parse_time(text) if text.isprintable() else None
+    if seconds is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is given, {FORMS} is needed")
+    return ago(seconds)
+
+
+def _time_of(match: re.Match[str]) -> datetime:
+    fields = match.groupdict("00")
+    written = "{year}-{month}-{day}T{hour}:{minute}:{second}.{fraction:0<6.6}".format_map(fields)
+
+    zone = match["zone"]
+    if zone is None:
+        return _local(datetime.fromisoformat(written))
+
+    offset = "+0000" if zone in ("Z", "UTC") else zone.ljust(5, "0")
+    return datetime.strptime(written + offset, "%Y-%m-%dT%H:%M:%S.%f%z")
+
+
+def _local(time: datetime) -> datetime:
+    """A change of daylight saving time repeats or skips an hour."""
+    first = time.timestamp()
+    second = time.replace(fold=1).timestamp()
+
+    if first < second:
+        choices = " or ".join(time.replace(fold=fold).astimezone().isoformat() for fold in (0, 1))
+        raise argparse.ArgumentTypeError(f"'{time}' is ambiguous, since the clocks go back then: write {choices}")
+    if first > second:
+        raise ValueError("the local clocks skip it")
+    return time.astimezone()
