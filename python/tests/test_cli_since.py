@@ -189,6 +189,7 @@ def test_a_holder_with_a_stalled_output_drops_no_history(shell: Shell, tmp_path:
     key = ("--key-file", tmp_path / "key")
     log = ["--log", str(tmp_path / "inbox")] if has_log else []
     sub = shell.start("sub", *key, *log, "--since", "1h", "--count", str(len(lines) + 1), *PATIENT)
+    assert sub.stdout is not None
     assert select.select([sub.stdout], [], [], PATIENCE)[0]
 
     assert shell.run("status", *key)[0] == 0

@@ -49,6 +49,24 @@ def cursor_before(topic: blocking.Topic, since: datetime) -> int:
     return cursor
 
 
+def newest_at_join(topic: blocking.Topic, count: int) -> tuple[int, int | None]:
+    """A cursor before the log's last ``count`` messages, and that of the first one if older gaps may precede it.
+    Counting from the join makes it independent of how much the log has fetched meanwhile."""
+    at_join = _history.start(topic, 0)
+    first = _page_start(topic, at_join + 1, count) if count else None
+    if first is None:
+        return _history.start(topic, count), None
+
+    previous = _page_start(topic, first, 1)
+    return (0, None) if previous is None else (previous, first)
+
+
+def _page_start(topic: blocking.Topic, before: int, count: int) -> int | None:
+    # Topic.stored_before would load the whole page.
+    with dtt.Events(topic._native.stored_before(before, count)) as page:
+        return next((event.cursor for event in page if isinstance(event, dtt.Received)), None)
+
+
 def _is_since(message: dtt.Received, since: datetime) -> bool:
     return message.sent_at is None or message.sent_at >= since
 

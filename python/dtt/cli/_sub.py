@@ -81,10 +81,10 @@ def _start_in_log(
 
     # A log that has run before is owed all that it has missed.
     if _history.start(topic, 0) != 0:
-        after = _history.start(topic, count or 0)
-        if since is None:
-            return after, Selection(), []
-        return min(after, _selection.cursor_before(topic, since)), Selection(since, after + 1), []
+        after, first = _selection.newest_at_join(topic, count or 0)
+        if since is not None:
+            return min(after, _selection.cursor_before(topic, since)), Selection(since, after + 1), []
+        return after, Selection(None, first), []
 
     if count:
         first, lags = _history_start(topic, options, count)
