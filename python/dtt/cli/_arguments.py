@@ -7,7 +7,7 @@ import importlib
 from collections.abc import Callable
 from typing import Any
 
-from dtt.cli import _help, _options
+from dtt.cli import _help, _options, _since
 
 
 def add_commands(commands: Any) -> None:
@@ -102,7 +102,11 @@ Print a topic's messages, one per line. With --log and --resume, continue where 
         type=_options.cursor,
         help="begin after this cursor of the log; 0 for all",
     )
-    start.add_argument(
+    history = parser.add_mutually_exclusive_group()
+    history.add_argument(
+        "--since", metavar="TIME", type=_since.parse, help="print what was sent since: 2h, or '2027-01-31 08:00'"
+    )
+    history.add_argument(
         "--history", metavar="COUNT", type=_options.whole_number(0), help="begin with COUNT earlier messages"
     )
     start.add_argument("--resume", action="store_true", help="begin after the last message printed with this flag")
