@@ -18,19 +18,26 @@ pub(crate) enum DialPriority {
 pub(crate) struct Attempts {
     first: Instant,
     last: Instant,
+    /// Shortens the delays below the cap. Both ends of a broken link would otherwise redial in step, and find each other no sooner than one.
+    jitter: f64,
 }
 
 impl Attempts {
     /// An attempt begins now, after the `earlier` ones.
     pub(crate) fn after(earlier: Option<Self>) -> Self {
         let last = Instant::now();
-        Self { first: earlier.map_or(last, |earlier| earlier.first), last }
+        Self { first: earlier.map_or(last, |earlier| earlier.first), last, jitter: rand::random_range(0.5..1.0) }
     }
 
     /// When the next attempt may begin.
     pub(crate) fn next(&self, need: DialPriority) -> Instant {
         let cap = if need == DialPriority::Waiting { timers::DIAL_TIMEOUT } else { timers::MAX_DIAL_BACKOFF };
-        self.last + Backoff::doubling(timers::MIN_DIAL_BACKOFF, cap).after_failing_for(self.last - self.first)
+
+        let mut failing_for = self.last - self.first;
+        if failing_for > timers::DIAL_TIMEOUT {
+            failing_for = failing_for.mul_f64(self.jitter).max(timers::DIAL_TIMEOUT);
+        }
+        self.last + Backoff::doubling(timers::MIN_DIAL_BACKOFF, cap).after_failing_for(failing_for)
     }
 
     /// Whether nobody has wanted another attempt.

@@ -178,7 +178,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_backoff_doubles_up_to_the_cap_of_the_need_and_begins_anew_when_cleared() {
         let mut entry = Entry::default();
-        assert_eq!(intervals(&mut entry, DialPriority::Cached).await, [1, 1, 2, 4, 8, 16, 32, 62]);
+        let first = intervals(&mut entry, DialPriority::Cached).await;
+        assert!(matches!(first[..], [1, 1, 2, 4, 8, 10..16, 13..32, 19..=62]), "{first:?}");
+        assert_eq!(intervals(&mut entry, DialPriority::Cached).await[2..], [62; 6]);
         assert_eq!(intervals(&mut entry, DialPriority::Waiting).await, [10; 8]);
         fail(&mut entry);
         let changed = entry.changed.subscribe();
