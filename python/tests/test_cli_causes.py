@@ -44,6 +44,8 @@ class Cause:
     clock: str = "+0"
     is_managed: bool = False
     finds_own_record: bool = False
+    first_says: str = ""
+    """A further pattern for the first try, when no earlier run's record can have replaced the keeper's."""
 
 
 CAUSES = {
@@ -51,10 +53,15 @@ CAUSES = {
     "clock 2 h ahead": Cause("clock may be off by about 1[12]. minutes", clock="+2h", finds_own_record=True),
     "UDP blocked": Cause("no DHT node answered.*firewall blocks UDP", dropped=("meta l4proto udp",)),
     "hosts cannot reach each other": Cause(
-        f"need a relay.*dialed: .*{KEEPER}|may have replaced.*firewall", dropped=("udp sport != 7000",)
+        f"need a relay.*dialed: .*{KEEPER}|may have replaced.*firewall",
+        dropped=("udp sport != 7000",),
+        first_says=f"need a relay.*dialed: .*{KEEPER}",
     ),
     "key not on the list": Cause(
-        "no member has shown that this node is on its list", f"{BY_DHT} --key-file key", is_managed=True
+        "no member has shown that this node is on its list",
+        f"{BY_DHT} --key-file key",
+        is_managed=True,
+        first_says=f"dialed: .*{KEEPER}",
     ),
     "only they have --no-internet": Cause(
         "no DHT, as with --no-internet", BY_DHT, "--no-internet", finds_own_record=True
@@ -161,7 +168,8 @@ def try_twice(cause: Cause, folder: Path) -> None:
         for command in "pub -m hello --wait 1h", "sub":
             waiting = ours.start(f"{command} -v --ticket-file {cause.ticket} {cause.our_flags}", **clock)
             record = "earlier runs" if command == "sub" and cause.finds_own_record else ""
-            line = await_line(waiting, "alone: ", cause.says, record, f" UTC, bound: .*own addresses: .*{OURS}")
+            first = "" if command == "sub" else cause.first_says
+            line = await_line(waiting, "alone: ", cause.says, first, record, f" UTC, bound: .*own addresses: .*{OURS}")
             assert (f"topic {their_id} at " in line) == (cause.ticket != "other")
 
             waiting.terminate()
