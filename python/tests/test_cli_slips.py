@@ -64,6 +64,7 @@ def test_only_a_clear_limit_deletes_a_keepers_messages(shell: Shell, tmp_path: P
         ("log.keep=1h", "log.keep=6m", "log.keep=6min", "6min 256MiB"),
         ("log.keep=1h", "log.keep=6min", "LOG.KEEP = '6 m'", "1h 256MiB"),
         ("\ufefflog.keep=365d\r\nlog.size=1GiB\r\n", "log.keep=default", "", "90d 1024MiB"),
+        ("log.keep=365d\nlog.size=1G\n", "", "", "365d 256MiB"),
         ("\0\0\0", "log.keep=2w", "", "14d 256MiB"),
     ],
 )
@@ -80,6 +81,19 @@ def test_which_limits_are_in_force(
 
     keep, size = in_force.split()
     assert _limits.settings(config) == [f"log.keep={keep}", f"log.size={size}"]
+
+
+@one_way("the keeper has stopped")
+def test_other_commands_follow_the_limits_of_a_keepers_log(shell: Shell, tmp_path: Path) -> None:
+    log = ("--log", tmp_path / "messages")
+    assert shell.run("pub", *log, "--wait", "0", "--lines", input=50 * b"old\n")[0] == 0
+    keep_once(shell, tmp_path, "log.size=1GiB")
+    (tmp_path / "options").write_text("log.size=500")
+    slip = ("--config", tmp_path / "options")
+
+    assert shell.run("pub", *log, *slip, "--wait", "0", "-m", "new")[0] == 0
+    assert "log.size=1024MiB stays in force" in shell.run("chat", *log, *slip, input=b"")[2]
+    assert len(contents(shell.run("log export", *log)[1])) == 51
 
 
 def test_a_keeper_that_cannot_save_its_limits_runs(shell: Shell, tmp_path: Path) -> None:

@@ -28,6 +28,7 @@ from dtt.cli import (
     _history,
     _input,
     _isolation,
+    _limits,
     _messages,
     _old,
     _options,
@@ -91,6 +92,7 @@ async def _chat(options: argparse.Namespace) -> int:
     name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
     config = _options.node(options, topic=name)
+    config = _limits.restore_for_log(options.log or config.topics.log.path, options, config)
     node = dtt.Node(config)
     async with contextlib.AsyncExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))

@@ -19,9 +19,6 @@ from dtt.cli._health import Served
 from dtt.cli._peek import printable
 from dtt.cli._tickets import Content, TicketFiles
 
-#: The log's name in the keeper's folder.
-LOG = "messages"
-
 #: How often the ticket files, the topics' health and the node's addresses are looked at, in seconds.
 POLL_INTERVAL = 1
 
@@ -69,7 +66,7 @@ def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[K
             raise dtt.BindError(f"--port {options.port}: {error}") from None
         stack.enter_context(holder.serving())
         # `dtt status --dir` looks here, also if `log.path` is elsewhere.
-        holder.claim(Subject.of_log(folder / LOG))
+        holder.claim(Subject.of_log(folder / _limits.LOG))
         yield Keeper(node, holder, options, admins)
 
 
@@ -102,7 +99,7 @@ class Keeper:
         self._options = options
         self._admins = admins
         self._invitations = self.folder / "invitations"
-        self._log = node.config.topics.log.path or self.folder / LOG
+        self._log = node.config.topics.log.path or self.folder / _limits.LOG
         self._entries: dict[str, _Entry] = {}
         self._statuses: dict[dtt.TopicId, str] = {}
 

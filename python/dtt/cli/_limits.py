@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
 from pathlib import Path
 from typing import cast
 
@@ -13,6 +14,9 @@ from dtt.cli import _files, _options
 
 #: The name of an option file in the keeper's folder.
 FILE = "limits"
+
+#: The log's name in the keeper's folder.
+LOG = "messages"
 
 
 def restore(folder: Path, options: argparse.Namespace, config: dtt.NodeConfig) -> dtt.NodeConfig:
@@ -33,6 +37,19 @@ def restore(folder: Path, options: argparse.Namespace, config: dtt.NodeConfig) -
             config = config.with_options(earlier)
 
     return config
+
+
+def restore_for_log(
+    log: str | os.PathLike[str] | None, options: argparse.Namespace, config: dtt.NodeConfig
+) -> dtt.NodeConfig:
+    """:func:`restore` for another command, which may open a stopped keeper's log."""
+    if not log:
+        return config
+
+    path = Path(os.path.realpath(os.path.expanduser(log)))
+    if path.name != LOG or not os.path.isfile(path.with_name(FILE)):
+        return config
+    return restore(path.parent, options, config)
 
 
 def save(folder: Path, config: dtt.NodeConfig) -> None:
@@ -69,9 +86,18 @@ def _setting(key: str, limit: float) -> str:
 def _read(path: Path) -> dict[str, float]:
     try:
         text = _files.displayed(path.read_bytes())
-        return cast("dict[str, float]", _dtt.parse_options(f"{text}\n"))
     except FileNotFoundError:
         return {}
     except (OSError, ValueError) as error:
         _options.tell(f"the limits in {_files.shown(path)} are ignored: {error}")
         return {}
+
+    # A mistake in one limit must not reset the other.
+    limits: dict[str, object] = {}
+    for number, line in enumerate(text.splitlines()):
+        try:
+            # The empty lines give an error its line's number.
+            limits |= _dtt.parse_options("\n" * number + f"{line}\n")
+        except ValueError as error:
+            _options.tell(f"a line of {_files.shown(path)} is ignored: {error}")
+    return cast("dict[str, float]", limits)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import dtt
 from dtt import blocking
-from dtt.cli import _files, _health, _isolation, _offline, _options, _outbox, _signals
+from dtt.cli import _files, _health, _isolation, _limits, _offline, _options, _outbox, _signals
 from dtt.cli._console import Console, Terminal
 from dtt.cli._control import client, record, wire
 from dtt.cli._control.record import Busy, Subject
@@ -82,6 +82,7 @@ class Target:
         self.access_dir = _options.access_dir(options, self._access[0])
         self.is_managed = _options.is_managed(self._access[0])
         self.log: str | os.PathLike[str] | None = getattr(options, "log", None) or self.config.topics.log.path or None
+        self.config = _limits.restore_for_log(self.log, options, self.config)
         if options.command != "sub" and topic is None:
             require_v2(options, self.config)
         self._subject = key_subject(options, self.config)

@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from dtt.cli import NOBODY, TROUBLE, Failed, _content, _files, _keep, _options, _session
+from dtt.cli import NOBODY, TROUBLE, Failed, _content, _files, _limits, _options, _session
 from dtt.cli._control import client, record, wire
 from dtt.cli._health import Health
 from dtt.cli._peek import printable
@@ -18,7 +18,7 @@ def run(options: argparse.Namespace) -> int:
     if options.key_file is not None:
         subject = record.Subject.of_key(_options.existing_key(options.key_file).id, options.key_file)
     else:
-        subject = record.Subject.of_log(options.log if options.dir is None else Path(options.dir, _keep.LOG))
+        subject = record.Subject.of_log(options.log if options.dir is None else Path(options.dir, _limits.LOG))
 
     def ask() -> tuple[record.Record, Any]:
         if (connection := client.connect(subject)) is None:
