@@ -44,6 +44,7 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
             "../lab/bench/rivals",
             "../lab/bench/sessions.py",
             "../lab/bench/backup.py",
+            "../lab/bench/addresses.py",
             "../docs/pictures",
             "../tools/manual",
             "../tools/generate",
@@ -75,7 +76,7 @@ def test_pyright_strict() -> None:
 
 def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
-    where += ["../lab/bench/sessions.py", "../lab/bench/backup.py", "../tools/manual"]
+    where += ["../lab/bench/sessions.py", "../lab/bench/backup.py", "../lab/bench/addresses.py", "../tools/manual"]
     where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
     where += ["../lab/fuzz/corpus.py", "../tools/test/suites.py"]
     _run("ruff", "check", "--no-cache", *where)
