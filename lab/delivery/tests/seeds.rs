@@ -105,6 +105,9 @@ pin! {
     the_guarantees_hold_under_the_rare_workloads: [7286, 11344, 872, 5670, 2204],
         "PassingLogs ManyTopics Flood Sensors Hours";
 
+    a_log_remembers_what_a_named_keeper_has_missed: [91000491],
+        "NamedKeepers Hours empty_sessions";
+
     a_fleet_without_a_dht_heals_after_power_cuts: [4231],
         "Fleets contact_dialed";
 
@@ -116,7 +119,7 @@ pin! {
         "SmallLog",
         FullLogSkipsFlush => "is confirmed, and 0 connected keepers";
 
-    a_small_log_has_to_serve_what_it_keeps: [4775],
+    a_small_log_has_to_serve_what_it_keeps: [4161],
         "SmallLog",
         SmallLogServesNothing => "is missing at the end of the history";
 

@@ -66,18 +66,26 @@ impl Held {
     pub(crate) fn empty_sessions(&self) -> Vec<(Millis, SessionId)> {
         let mut empty = Vec::new();
         let mut unreported = Vec::new();
+        let mut unanswered = Vec::new();
+
         for (id, session) in self.sessions.iter().filter(|(_, session)| session.is_emptied()) {
             let stamped = as_time(id.session.max(session.annex.sent_ms));
             let time = session.annex.timeline.last().map_or(stamped, |published| published.max(stamped));
             if session.has_unconfirmed_for_sync() {
                 unreported.push((time, *id));
+            } else if session.annex.receipts.answered.is_some_and(|first| first < session.stored_end()) {
+                // A receipt does not say whose it is, so a named keeper may still lack these.
+                unanswered.push((time, *id));
             } else {
                 empty.push((time, *id));
             }
         }
-        unreported.sort_unstable();
-        unreported.truncate(unreported.len().saturating_sub(MAX_UNREPORTED));
-        empty.extend(unreported);
+
+        for mut kept in [unreported, unanswered] {
+            kept.sort_unstable();
+            kept.truncate(kept.len().saturating_sub(MAX_UNREPORTED));
+            empty.extend(kept);
+        }
         empty.sort_unstable();
         empty
     }
@@ -128,7 +136,8 @@ mod tests {
             Receipts { stored: Ranges::of(0, 1), ..own(0) },
             Receipts { stored: Ranges::of(0, 1), delivered: Ranges::of(1, 2), ..own(0) },
         ];
-        assert_eq!(forgettable(receipts), [0, 1, 4]);
+        assert_eq!(forgettable(receipts), [0, 1]);
+        assert_eq!(forgettable(vec![Receipts { stored: Ranges::of(0, 2), ..own(0) }; 1025]), [0]);
         assert_eq!(forgettable(vec![own(0); 1024]), [0; 0]);
         assert_eq!(forgettable(vec![own(0); 1025]), [0]);
     }
