@@ -149,6 +149,10 @@ class Site:
     def publish_each(self, name: str, payloads: Iterable[object], *flags: str) -> None:
         self._run_publisher("".join(f"{payload}\n" for payload in payloads).encode(), "-t", name, "-l", *flags)
 
+    def publish_steadily(self, name: str) -> None:
+        command = self._client("mosquitto_pub", "-t", name, "-n", "--repeat", "10000", "--repeat-delay", "0.25")
+        self._sites.spawn(f"{self._name}-publisher", *command)
+
     def retain(self, name: str, payload: str | bytes, *flags: str) -> None:
         self.publish(name, payload, "-r", *flags)
 

@@ -178,6 +178,42 @@ def test_a_repair_does_not_overtake_a_backlog(sites: Sites, slow_call: str) -> N
     assert_all_arrive(at_home, "n", 10)
 
 
+def test_steady_traffic_does_not_hold_up_a_repair(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--both", "#")
+    home = sites.add("home", "--both", "#")
+    start(cabin)
+
+    # While a named keeper is absent, each `sync` times out.
+    absent = run_dtt("id", "--key-file", sites.folder / "keeper.key").stdout.strip()
+    prelude = "from dtt.cli._mqtt import inbound\ninbound.SYNC_TIMEOUT = 3"
+    home.launch(prelude, options=f"delivery.keepers={absent}").wait_for("connected to")
+    cabin.retain("state", "x")
+    home.wait_until_retained({"state": "x"})
+
+    cabin.publish_steadily("tick")
+    home.broker.kill()
+    home.start_broker()
+    home.wait_until_retained({"state": "x"})
+
+
+def test_a_broker_that_queues_qos_0_keeps_edits_for_a_stopped_bridge(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--both", "#", config="queue_qos0_messages true")
+    home = sites.add("home", "--both", "#")
+    start(cabin, home)
+    cabin.retain("deleted", "x")
+    cabin.retain("light", "on")
+    home.wait_until_retained({"deleted": "x", "light": "on"})
+    home.retain("light", "off")
+    cabin.wait_until_retained({"deleted": "x", "light": "off"})
+
+    cabin.bridge.stop()
+    cabin.retain("deleted", "", "-q", "0")
+    cabin.retain("light", "on", "-q", "0")
+    start(cabin)
+    home.wait_until_retained({"light": "on"})
+    cabin.wait_until_retained({"light": "on"})
+
+
 def test_a_new_site_gets_the_retained_state_and_no_old_commands(sites: Sites) -> None:
     cabin = sites.add("cabin", "--both", "#")
     home = sites.add("home", "--both", "#")
@@ -267,6 +303,24 @@ def test_changed_filters_apply_to_what_the_broker_has_queued(sites: Sites) -> No
     stored = cabin.stored()
     assert stored.count("queued") == 1
     assert "secret" not in stored
+
+
+def test_a_new_ticket_with_other_filters_loses_and_repeats_nothing(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "a/#", "--out", "b/#")
+    start(cabin)
+    cabin.retain("b/state", "lasting")
+    cabin.drain("b/drain")
+    cabin.bridge.stop()
+    cabin.publish("b/x", "queued")
+
+    sites.ticket.write_text(run_dtt("ticket").stdout)
+    cabin.flags = ["--out", "#"]
+    start(cabin)
+    cabin.publish("a/x", "toggle")
+    cabin.drain()
+    stored = cabin.stored()
+    assert (stored.count("queued"), stored.count("toggle")) == (1, 1)
+    eventually(lambda: "lasting" in cabin.stored(), "the new topic gets the retained state")
 
 
 def test_properties_and_payloads_are_kept(sites: Sites) -> None:

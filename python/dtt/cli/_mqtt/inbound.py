@@ -23,6 +23,9 @@ class Inbound:
         self._cursor = site.state.cursor
         self._events = site.topic.events(after=self._cursor)
         self._received = 0
+        #: The Unix time at which the last catch-up began, and how many messages have come that were sent before it.
+        self._backlog_end = 0.0
+        self._backlog_received = 0
 
     def run(self) -> None:
         saved_at = time.monotonic()
@@ -45,13 +48,15 @@ class Inbound:
 
     def catch_up(self) -> None:
         """Returns when the broker has the messages that the reachable members had."""
+        self._backlog_end = time.time()
         while self._site.topic.is_joined:
-            received = self._received
+            received = self._backlog_received
             outcome = self._site.node.sync_report(SYNC_TIMEOUT).outcome
             if outcome == "messages_lost":
                 self._site.warnings.add("messages of this site are lost", "no other member has taken them (log.size)")
-            # `sync` also waits for confirmations, which a member with a full disk never gives.
-            if outcome != "timed_out" or self._received == received:
+            # `sync` also waits for confirmations, which a member with a full disk never gives. New messages are no
+            # reason to wait on, since they may never end.
+            if outcome != "timed_out" or self._backlog_received == received:
                 break
 
         end = self._site.topic.cursor_before(0)
@@ -91,6 +96,10 @@ class Inbound:
             return None
 
         self._received += 1
+        sent_at = event.sent_at.timestamp()
+        if sent_at < self._backlog_end:
+            self._backlog_received += 1
+
         try:
             message = decode(event.content)
         except ValueError as error:
@@ -101,7 +110,6 @@ class Inbound:
             return None
 
         # A new log fetches the topic's whole history, whose commands must not run again.
-        sent_at = event.sent_at.timestamp()
         if sent_at < site.state.first_start:
             if not message.retain:
                 site.warnings.add("a message from before this site's first start is skipped", names.shown(message.name))

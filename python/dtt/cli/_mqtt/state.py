@@ -13,15 +13,16 @@ from dtt.cli import _files
 from dtt.cli._mqtt.message import Message
 from dtt.cli._mqtt.throttle import Warnings
 
-# A cursor can exceed SQLite's signed integers, so it is text.
+# A cursor can exceed SQLite's signed integers, so it is text. The subscriptions belong to no topic, since the
+# broker's session outlasts a change of the ticket.
 _SCHEMA = """
     pragma locking_mode = exclusive;
     pragma journal_mode = wal;
     pragma synchronous = full;
     begin;
-    create table if not exists site (id integer primary key, first_start real not null, cursor text not null);
+    create table if not exists site (topic text primary key, first_start real not null, cursor text not null);
     create table if not exists subscriptions (id integer primary key autoincrement, filter text not null unique);
-    create table if not exists sent (name text primary key, fingerprint text not null) without rowid;
+    create table if not exists sent (topic text, name text, fingerprint text, primary key (topic, name)) without rowid;
     commit;
 """
 
@@ -29,8 +30,9 @@ _SCHEMA = """
 class State:
     """The first start and the subscriptions survive a loss of power. If a later write is lost, messages only repeat."""
 
-    def __init__(self, path: Path, filters: Sequence[str], warnings: Warnings) -> None:
+    def __init__(self, path: Path, topic: str, filters: Sequence[str], warnings: Warnings) -> None:
         self._path = path
+        self._topic = topic
         self._warnings = warnings
         self._lock = threading.Lock()
 
@@ -49,13 +51,13 @@ class State:
         self._database.executescript(_SCHEMA)
         known = {filter for (filter,) in execute("select filter from subscriptions")}
         with self._database:
-            execute("insert or ignore into site values (1, ?, '0')", (time.time(),))
+            execute("insert or ignore into site values (?, ?, '0')", (self._topic, time.time()))
             for filter in filters:
                 if filter not in known:
                     execute("insert into subscriptions (filter) values (?)", (filter,))
         execute("pragma synchronous = normal")
 
-        first_start, cursor = execute("select first_start, cursor from site").fetchone()
+        first_start, cursor = execute("select first_start, cursor from site where topic = ?", (self._topic,)).fetchone()
         # A clock that was far ahead at the first start must not make every message look old.
         self.first_start = min(float(first_start), time.time())
         self.cursor = int(cursor)
@@ -65,11 +67,11 @@ class State:
         self.subscriptions: dict[str, int] = {filter: id for filter, id in rows if filter in filters}
         #: The filters of earlier runs, which the broker's session may still have.
         self.obsolete: list[str] = sorted(known - set(filters))
-        self._sent: dict[str, str] = dict(execute("select name, fingerprint from sent"))
+        self._sent: dict[str, str] = dict(execute("select name, fingerprint from sent where topic = ?", (self._topic,)))
 
     def save_cursor(self, cursor: int) -> None:
         self.cursor = cursor
-        self._write("update site set cursor = ?", [(str(cursor),)])
+        self._write("update site set cursor = ? where topic = ?", [(str(cursor), self._topic)])
 
     def forget_obsolete(self) -> None:
         self._write("delete from subscriptions where filter = ?", [(filter,) for filter in self.obsolete])
@@ -82,7 +84,7 @@ class State:
         last = {message.name: message for message in messages if message.retain}
         rows = [(name, message.fingerprint) for name, message in last.items() if not self.was_sent(message)]
         self._sent.update(rows)
-        self._write("replace into sent values (?, ?)", rows)
+        self._write("replace into sent values (?, ?, ?)", [(self._topic, *row) for row in rows])
 
     def close(self) -> None:
         with self._lock:
