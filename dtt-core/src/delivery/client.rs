@@ -199,7 +199,10 @@ impl Client {
             true => {
                 self.delivery.clone().want(self.task.peer, want).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
             }
-            false => self.control.call(self.peer, &want, None).await?.boxed(),
+            false => {
+                let received = self.delivery.received_bytes.clone();
+                self.control.call_counted(self.peer, &want, None, Some(received)).await?.boxed()
+            }
         };
         self.read(frames, max_payload, partials, limit, |it| {
             sessions.get_mut(&it.id).is_some_and(|numbers| numbers.remove(it.number))

@@ -184,11 +184,14 @@ impl DeliveryDriver {
 
     fn run(&self) {
         let arriving: Vec<_> = self.neighborhood.borrow().arriving.values().copied().collect();
+        let received = self.neighborhood.borrow().received_bytes.get() + self.delivery.received_bytes.get();
+
         self.apply(|replica| {
             for (id, at) in arriving {
                 replica.note_arriving(&id, at.elapsed());
             }
             replica.run();
+            replica.report_downloads(received);
         });
     }
 

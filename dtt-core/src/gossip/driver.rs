@@ -310,6 +310,8 @@ impl GossipDriver {
         let order: Vec<EndpointId> =
             later.chain(self.readable.iter().copied().filter(|peer| Some(*peer) <= self.last)).collect();
         let mut congested = self.congested_neighbors();
+        let received_bytes = self.inbox.neighborhood.borrow().received_bytes.clone();
+
         for peer in order {
             while left > 0
                 && self.batch.has_capacity()
@@ -317,7 +319,8 @@ impl GossipDriver {
                 && congested.iter().all(|other| *other == peer)
             {
                 let Common { peers, max_message_size, .. } = &self.common;
-                let polled = self.links.get_mut(&peer).map(|link| link.poll_message(peers, *max_message_size));
+                let polled =
+                    self.links.get_mut(&peer).map(|link| link.poll_message(peers, *max_message_size, &received_bytes));
                 let Some(Poll::Ready(message)) = polled else {
                     self.readable.remove(&peer);
                     self.note_arriving(peer);

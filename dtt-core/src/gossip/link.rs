@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
-use futures_util::{FutureExt, StreamExt, future::BoxFuture};
+use futures_util::{FutureExt, future::BoxFuture};
 use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
 
@@ -22,7 +22,8 @@ use crate::{
         connection::{SendStream, WriteError},
         time::Instant,
     },
-    peers::{Direction, Established, Peers, StreamPermit, framed, stream_auth},
+    peers::{Direction, Established, Peers, StreamPermit, framed, poll_frame, stream_auth},
+    stats::Counter,
     wire::v2::Period,
 };
 
@@ -308,7 +309,7 @@ impl Link {
     }
 
     /// The next message of the peer. If the peer sends something that is not a message, its connection is closed.
-    pub(super) fn poll_message(&mut self, peers: &Peers, max_message_size: usize) -> Poll<Message> {
+    pub(super) fn poll_message(&mut self, peers: &Peers, max_message_size: usize, received: &Counter) -> Poll<Message> {
         let cx = &mut Context::from_waker(&self.waker);
         if let Some(permit) = &self.read_permit
             && !ready!(permit.poll(cx))
@@ -321,7 +322,7 @@ impl Link {
             let connection = incoming.connection;
             let next = match incoming.first.take() {
                 Some(first) => Poll::Ready(Some(Ok(first))),
-                None => incoming.frames.poll_next_unpin(cx),
+                None => poll_frame(&mut incoming.frames, Some(received), cx),
             };
             match next {
                 Poll::Ready(Some(Ok(frame))) => match frame::decode(&frame, max_message_size) {

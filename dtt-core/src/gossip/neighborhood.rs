@@ -1,11 +1,14 @@
 //! What the gossip driver knows of its neighbors beside their ids. The other drivers of the topic read it.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use iroh::EndpointId;
 
 use super::neighbor_kind::NeighborKind;
-use crate::base::{ids::SessionId, time::Instant};
+use crate::{
+    base::{ids::SessionId, time::Instant},
+    stats::Counter,
+};
 
 #[derive(Debug, Default)]
 pub(crate) struct Neighborhood {
@@ -13,6 +16,8 @@ pub(crate) struct Neighborhood {
     pub(crate) kinds: HashMap<EndpointId, NeighborKind>,
     /// The neighbors that are in the middle of a pushed payload: its claimed session, and when bytes last came. A change wakes nobody.
     pub(crate) arriving: HashMap<EndpointId, (SessionId, Instant)>,
+    /// All that gossip has read, duplicates included.
+    pub(crate) received_bytes: Arc<Counter>,
     /// Whether this leaf has to take messages, since a neighbor gets them through it.
     pub(crate) must_forward: bool,
     /// Whether this leaf has found only members without room for it.

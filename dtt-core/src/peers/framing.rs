@@ -1,14 +1,20 @@
 //! Frames on a stream: a length (4 bytes, big-endian), and that many bytes.
 
-use std::time::Duration;
+use std::{
+    task::{Context, Poll},
+    time::Duration,
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::StreamExt;
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
-use crate::base::{
-    connection::{RecvStream, SendStream, WriteError},
-    time::{Elapsed, timeout},
+use crate::{
+    base::{
+        connection::{RecvStream, SendStream, WriteError},
+        time::{Elapsed, timeout},
+    },
+    stats::Counter,
 };
 
 /// The frames of a stream that a peer opened.
@@ -20,6 +26,22 @@ const READ_BUFFER_BYTES: usize = 1024;
 pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
     let codec = LengthDelimitedCodec::builder().max_frame_length(max_message_size).new_codec();
     FramedRead::with_capacity(stream, codec, READ_BUFFER_BYTES)
+}
+
+/// Adds the bytes to `received` as they arrive. On a slow link, many frames are under way at once, and each takes seconds.
+pub(crate) fn poll_frame(
+    frames: &mut Frames,
+    received: Option<&Counter>,
+    cx: &mut Context<'_>,
+) -> Poll<Option<std::io::Result<BytesMut>>> {
+    let buffered = frames.read_buffer().len();
+    let polled = frames.poll_next_unpin(cx);
+
+    if let Some(received) = received {
+        let taken = if let Poll::Ready(Some(Ok(frame))) = &polled { frame.len() } else { 0 };
+        received.add((taken + frames.read_buffer().len()).saturating_sub(buffered) as u64);
+    }
+    polled
 }
 
 /// Why a stream could not be opened, read or written.

@@ -33,7 +33,7 @@ pub(crate) use self::{
     },
     dial_backoff::DialPriority,
     established::Established,
-    framing::{Frames, StreamError, framed, frames},
+    framing::{Frames, StreamError, framed, frames, poll_frame},
     manager::{PROTOCOL_ERROR, Peers, UnixSeconds, peer_span},
     migration::close_stranded,
     nat_traversal::{hole_punching::HolePuncher, reservation, tunneling},

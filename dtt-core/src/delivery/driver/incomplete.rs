@@ -82,17 +82,11 @@ impl DeliveryDriver {
         let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
         let fetch = async move {
             let control = &control;
-            let received = &delivery.payloads.received_bytes;
+            let received = &delivery.received_bytes;
             let plan = |progress: &Progress| {
                 let has_author_left = control.auth.has_left(&id.author);
                 let download = Download { id, number, source, has_author_left, is_online: dht.is_reached() };
-                delivery.update(|replica| {
-                    let providers = replica.plan_download(&download, progress)?;
-                    for provider in &providers {
-                        replica.report_download(&provider.peer, received.get());
-                    }
-                    Ok(providers)
-                })
+                delivery.update(|replica| replica.plan_download(&download, progress))
             };
             let request = |peer: PeerId, more| async move {
                 let peer = EndpointId::from_bytes(&peer).ok()?;

@@ -60,8 +60,6 @@ pub(crate) struct Payloads {
     windows: Mutex<WeakMap<PeerId, Window>>,
     pub(crate) fetched: Counter,
     pub(crate) served: Arc<Counter>,
-    /// Includes parts of pieces, since a slow link carries many pieces at once.
-    pub(crate) received_bytes: Arc<Counter>,
 }
 
 impl Payloads {
@@ -75,7 +73,6 @@ impl Payloads {
             windows: WeakMap::new().into(),
             fetched: Counter::default(),
             served: Arc::default(),
-            received_bytes: Arc::default(),
         }
     }
 

@@ -217,14 +217,14 @@ impl Backlog {
         self.release(&id);
     }
 
-    /// A neighbor has been sent so many bytes of a payload. They count toward its rate only if it does not report its downloads.
-    pub(super) fn note_served(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
+    /// A neighbor says that it has received so many bytes.
+    pub(super) fn note_report(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
         if let Some(neighbor) = self.neighbors.get_mut(peer) {
-            neighbor.note_download(now, if neighbor.reports_downloads { 0 } else { bytes });
+            neighbor.note_report(now, bytes);
         }
     }
 
-    /// A neighbor has received so many bytes of payloads.
+    /// A neighbor has been sent so many bytes of a payload.
     pub(super) fn note_download(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
         if let Some(neighbor) = self.neighbors.get_mut(peer) {
             neighbor.note_download(now, bytes);

@@ -31,6 +31,7 @@ use self::{uploading::Uploads, values::Replay};
 use super::{
     catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
+    download_reports::DownloadReports,
     index::Index,
     io::{Action, CallId, Demand, Outbox, Output, Stamp, TableKind, TaskId},
     ledger::Ledger,
@@ -71,6 +72,7 @@ pub(crate) struct Replica {
     ledger: Ledger,
     uploads: Uploads,
     unreceived: Unreceived,
+    download_reports: DownloadReports,
     startup: Startup,
     search: Search,
     demand: Demand,
@@ -179,6 +181,7 @@ impl Replica {
             ledger: Ledger::new(config),
             uploads: Uploads::default(),
             unreceived: Unreceived::default(),
+            download_reports: DownloadReports::default(),
             startup: Startup::new(delivery.history()),
             search: Search::new(),
             demand: Demand::default(),

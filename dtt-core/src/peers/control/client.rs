@@ -27,7 +27,7 @@ use crate::{
         time::{Instant, sleep, timeout_at},
     },
     peers::{
-        framing::{Frames, StreamError, put_frame, write_batch},
+        framing::{Frames, StreamError, poll_frame, put_frame, write_batch},
         manager::Peers,
         nat_traversal::tunneling,
         stream_auth::StreamAuth,
@@ -177,21 +177,6 @@ impl Exchange {
         }
         Ok(frame.map(|frame| (frame.freeze(), self)))
     }
-}
-
-fn poll_frame(
-    frames: &mut Frames,
-    received: Option<&Counter>,
-    cx: &mut Context<'_>,
-) -> Poll<Option<std::io::Result<BytesMut>>> {
-    let buffered = frames.read_buffer().len();
-    let polled = frames.poll_next_unpin(cx);
-
-    if let Some(received) = received {
-        let taken = if let Poll::Ready(Some(Ok(frame))) = &polled { frame.len() } else { 0 };
-        received.add((taken + frames.read_buffer().len()).saturating_sub(buffered) as u64);
-    }
-    polled
 }
 
 /// Writes the frames that follow a request. Dropping it finishes the stream.

@@ -113,7 +113,7 @@ pub enum Update {
     Synced(#[serde(deserialize_with = "trailing::or_default")] Option<SearchStatus>),
     /// The responder has stored or declined all that the opener offers of its own messages, up to [`Watch::own_end`].
     CaughtUp,
-    /// The bytes of payloads that the responder has received from anybody since the last such frame.
+    /// The bytes of messages and payloads that the responder has received from anybody since the last such frame.
     Downloaded(u32),
 }
 

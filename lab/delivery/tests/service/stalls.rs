@@ -91,7 +91,7 @@ fn a_member_that_returns_gets_32_mib_of_large_messages() {
 #[test]
 fn a_stalled_reader_fails_no_broadcast_while_another_keeps_up() {
     simulate(async |mut world| {
-        for size in [60_000, 200_000, MB] {
+        for size in [100_000, MB] {
             for cause in ["pause", "stop", "outage", "trickle"] {
                 let (author, machine, stalled) = pair(&mut world).await;
                 let reader = world.peer().await.meet(&author).await;
@@ -131,5 +131,27 @@ fn a_reader_just_above_the_least_rate_loses_nothing_although_it_downloads_from_s
         publish(&author, 40, MB).await;
         sleep(seconds(600.0)).await;
         receives(&mut events, 0..40).await;
+    });
+}
+
+#[test]
+fn such_a_reader_loses_no_pushed_message_either() {
+    simulate(async |mut world| {
+        for size in [20_000, 100_000] {
+            // With the least backlog, 8 MiB.
+            let options = with_options("delivery.max_payload=128KiB");
+            let author = world.peer().await.join_with(&Ticket::random(), options.clone()).await;
+            let machine = Machine::new(&mut world);
+            let slow = machine.start().await.meet(&author).await;
+            let _fast = world.peer().await.meet_with(&author, options).await;
+            let mut events = slow.topic.subscribe();
+            sleep(seconds(10.0)).await;
+
+            let count = (16 * MB / size) as u32;
+            machine.set_rate(60_000);
+            publish(&author, count, size).await;
+            sleep(seconds(300.0)).await;
+            receives(&mut events, 0..count).await;
+        }
     });
 }

@@ -38,6 +38,7 @@ pub(super) struct Neighbor {
     downloaded: u64,
     /// Releases before 9 do not.
     pub(super) reports_downloads: bool,
+    reported_at: Millis,
     /// The queues that it reads.
     pub(super) reads: usize,
     pub(super) flow: Flow,
@@ -54,6 +55,7 @@ impl Neighbor {
             downloaded_at: None,
             downloaded: 0,
             reports_downloads: false,
+            reported_at: 0,
             reads: 0,
             flow: Flow::Blocking,
         }
@@ -69,15 +71,32 @@ impl Neighbor {
         self.reads += 1;
     }
 
+    /// It has been sent so many bytes of a payload. They count toward its rate only if it does not report that itself.
     pub(super) fn note_download(&mut self, now: Millis, bytes: u64) {
-        if self.downloaded_at.replace(now).is_none() && !self.reports_downloads {
+        let is_first = self.downloaded_at.replace(now).is_none();
+        if self.reports_downloads {
+            return self.note_progress(now, 0);
+        }
+
+        if is_first {
             self.deadline = now + self.timeout();
         }
         self.downloaded += bytes;
         self.note_progress(now, bytes);
     }
 
+    pub(super) fn note_report(&mut self, now: Millis, bytes: u64) {
+        self.reported_at = now;
+        self.downloaded += bytes;
+        self.add_credit(now, bytes);
+    }
+
     pub(super) fn note_acknowledged(&mut self, now: Millis, bytes: u64) {
+        // Reports include duplicates, which no Have will acknowledge.
+        if self.reports_downloads && now - self.reported_at > 2 * ms(timers::DOWNLOAD_REPORT_INTERVAL) {
+            self.downloaded = 0;
+        }
+
         let counted = self.downloaded.min(bytes);
         self.downloaded -= counted;
         self.note_progress(now, bytes - counted);
@@ -85,11 +104,15 @@ impl Neighbor {
 
     fn note_progress(&mut self, now: Millis, bytes: u64) {
         self.active_until = now + self.timeout();
+        self.add_credit(now, bytes);
+    }
 
+    fn add_credit(&mut self, now: Millis, bytes: u64) {
         // A debt is carried, or each acknowledgment of a very slow neighbor would renew the wait.
         let tolerance = self.tolerance();
         let deadline = self.deadline.max(now - tolerance) + (bytes / MIN_BYTES_PER_MS) as Millis;
         self.deadline = deadline.min(now + tolerance);
+        self.active_until = self.active_until.max(self.deadline);
     }
 
     /// How far it may fall behind the least rate. Without reports, this node sees only its own share of a download.

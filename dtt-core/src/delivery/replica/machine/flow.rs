@@ -1,11 +1,16 @@
 //! The inputs of flow control: who reads, how far each reader has come, and whether this node may publish.
 
+use std::collections::BTreeSet;
+
 use super::Replica;
 use crate::{
     base::ids::{PeerId, SessionId},
     delivery::replica::{backlog::Retained, io::Departure},
     gossip::NeighborKind,
 };
+
+/// A long catch-up has thousands of active sessions, and no run may visit them all.
+const MAX_SCANNED: usize = 64;
 
 impl Replica {
     /// Whether the neighbors have acknowledged enough for another message.
@@ -20,7 +25,7 @@ impl Replica {
 
     /// A peer has been sent so many bytes of a payload.
     pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
-        self.index.backlog.note_served(self.now, peer, bytes as u64);
+        self.index.backlog.note_download(self.now, peer, bytes as u64);
         self.note_upload_progress(peer);
     }
 
@@ -30,10 +35,40 @@ impl Replica {
         self.index.has_log() || protected.is_none_or(|first| !self.index.would_evict_own(first, length))
     }
 
-    /// This node is downloading from a peer, and has received `total` bytes of payloads from all peers together.
-    pub(crate) fn report_download(&mut self, provider: &PeerId, total: u64) {
-        if let Some(watcher) = self.watchers.of_peer(provider) {
-            watcher.note_download(self.now, total);
+    /// Tells the neighbors this node's rate while it lacks new messages. It has received `total` bytes from all peers together.
+    pub(crate) fn report_downloads(&mut self, total: u64) {
+        if self.download_reports.deadline().is_none_or(|at| at <= self.now) {
+            let authors = self.awaited_authors();
+            let bytes = self.download_reports.measure(self.now, total, !authors.is_empty());
+            if bytes > 0 {
+                self.send_download_report(authors, bytes);
+            }
+        }
+
+        if let Some(at) = self.download_reports.deadline() {
+            self.run_by(at);
+        }
+    }
+
+    /// No author waits for a node that is reading its history.
+    fn awaited_authors(&self) -> BTreeSet<PeerId> {
+        if self.is_paused || !self.takes_messages() || self.isolated_since.is_some() {
+            return BTreeSet::new();
+        }
+
+        let is_awaited = |id: &&SessionId| {
+            let session = &self.index.sessions[*id];
+            session.is_pending() && !self.is_replayed(id, session.positions.next())
+        };
+        self.index.active.iter().take(MAX_SCANNED).filter(is_awaited).map(|id| id.author).collect()
+    }
+
+    fn send_download_report(&mut self, mut receivers: BTreeSet<PeerId>, bytes: u64) {
+        receivers.extend(self.links.active_peers(|link| link.is_neighbor() && !link.is_leaf()));
+        for peer in &receivers {
+            if let Some(watcher) = self.watchers.of_peer(peer) {
+                watcher.note_download(bytes);
+            }
         }
     }
 

@@ -97,7 +97,7 @@ impl Replica {
             Update::Keepers(advertisements, suspected) => self.merge_directory(advertisements, suspected),
             Update::Synced(search) => self.note_round(task, search),
             Update::CaughtUp => self.note_upload(task),
-            Update::Downloaded(bytes) => self.index.backlog.note_download(self.now, &task.peer, bytes.into()),
+            Update::Downloaded(bytes) => self.index.backlog.note_report(self.now, &task.peer, bytes.into()),
         }
         self.run_by(self.now);
     }
