@@ -106,12 +106,12 @@ fn a_message_is_not_requested_until_2_s_after_its_last_bytes_have_come() {
 fn a_have_offers_only_the_messages_whose_payloads_memory_holds() {
     let (mut node, id) = (Node::joined(DeliveryConfig::builder().max_payload(MIB).build(), None, PLAIN), session(0));
     let payload = Detached { root: [0; 32], length: MIB as u64 }.to_bytes();
-    for number in 0..18 {
+    for number in 0..34 {
         let message = crate::store::Stored::new(&envelope(id, number, true, &payload), &zeros(MIB), false);
         node.input(|replica| replica.publish(id, number, message));
     }
     let (task, ..) = node.serve(9, &watch());
-    assert_eq!(node.haves(task)[0].held, span(2, 18));
+    assert_eq!(node.haves(task)[0].held, span(2, 34));
 }
 
 #[test]
