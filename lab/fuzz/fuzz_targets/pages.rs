@@ -37,6 +37,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut walk = Walk::default();
     for (_, tree) in commit.user_tables(&mut walk).unwrap() {
         commit.rows::<std::io::Error>(tree, &mut walk, |_, _| Ok(())).unwrap();
+        assert!(commit.find_correction(tree).unwrap().is_none_or(|(offset, _)| offset < file.len() as u64));
     }
     commit.scan::<std::io::Error>(|_, _| Ok(())).unwrap();
     assert!(walk.pages.iter().chain(&system.pages).all(|page| page.end <= file.len() as u64));

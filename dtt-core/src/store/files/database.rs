@@ -5,7 +5,10 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use redb::{CompactionMode, Durability, ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
@@ -40,6 +43,8 @@ pub(crate) struct Database {
     pub(crate) file: Arc<DatabaseFile>,
     /// Locked before a write transaction begins.
     commits: Mutex<Commits>,
+    /// If not, the next checkpoint renews them. Opening must not, since the disk may be full.
+    has_current_copies: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -101,7 +106,7 @@ fn open_redb(file: &Arc<DatabaseFile>) -> Result<platform::OnDisk<redb::Database
 impl Database {
     /// Opens a database, and recovers what its side files have. `given` is the path that the program has named.
     pub(crate) fn open(file: Arc<DatabaseFile>, given: &Path) -> Result<Self> {
-        let this = Self { db: open_redb(&file)?, file, commits: Mutex::default() };
+        let this = Self { db: open_redb(&file)?, file, commits: Mutex::default(), has_current_copies: false.into() };
         match catch_corruption(|| this.recover(&this.read_format()?, given)) {
             Ok(commits) => *this.commits.lock().unpoisoned() = commits,
             Err(error) => {
@@ -132,6 +137,8 @@ impl Database {
 
     /// Takes no disk space, so a log opens on a full disk. What it finds becomes durable with the first change.
     fn recover(&self, format: &[u8], given: &Path) -> Result<Commits> {
+        self.has_current_copies.store(schema::has_current_copies(&self.begin_read()?)?, Ordering::Release);
+
         let path = &self.file.path;
         let (head, origin): (Option<Head>, Option<Origin>) =
             (self.metadata(schema::HEAD)?, self.metadata(schema::ORIGIN)?);
@@ -255,6 +262,11 @@ impl Database {
         Ok(self.db.begin_read()?)
     }
 
+    /// Whether a read that begins afterward may use the table of copies.
+    pub(crate) fn has_current_copies(&self) -> bool {
+        self.has_current_copies.load(Ordering::Acquire)
+    }
+
     pub(crate) fn head(&self) -> Head {
         self.commits.lock().unpoisoned().head
     }
@@ -355,10 +367,17 @@ impl Database {
         writing.set_quick_repair(true);
         writing.set_durability(durability)?;
         let value = work(&writing)?;
-        if matches!(durability, Durability::Immediate) {
+
+        let is_checkpoint = matches!(durability, Durability::Immediate);
+        if is_checkpoint {
+            if !self.has_current_copies() {
+                schema::renew_copies(&writing)?;
+            }
             schema::copy_file_rows(&writing)?;
         }
+
         writing.commit()?;
+        self.has_current_copies.fetch_or(is_checkpoint, Ordering::Release);
         Ok(value)
     }
 
@@ -424,6 +443,12 @@ fn salvage_stranded(stranded: Vec<Change>) -> Vec<RowChange> {
         }
     }
     found
+}
+
+/// Marks a backup as closed, and its copies as current. No commit writes this head anew, since a number comes with a redo log's id.
+pub(crate) fn mark_backup(writing: &WriteTransaction) -> Result<()> {
+    mark(writing, Head { number: 1, ..Head::default() }, false)?;
+    schema::copy_file_rows(writing)
 }
 
 /// Records the state of the redo log, and whether the database needs that file from now on.

@@ -152,6 +152,12 @@ impl DatabaseFile {
         self.unreadable.lock().unpoisoned().iter().any(|offset| self.backend().read(*offset, &mut page).is_ok())
     }
 
+    /// Overwrites a damaged byte, before redb has the file.
+    pub(super) fn correct(&self, offset: u64, byte: u8) -> io::Result<()> {
+        self.change(offset, || self.backend().write(offset, &[byte]))?;
+        Ok(self.backend().sync_data()?)
+    }
+
     /// From now on the files stay as after a kill, so that no commit spreads the damage.
     pub(super) fn mark_damaged(&self) {
         self.is_damaged.store(true, Ordering::Relaxed);

@@ -55,14 +55,14 @@ pub(super) fn verify_before_opening(file: &DatabaseFile) -> Result<()> {
         Err(StoreError::BeyondRepair) => return Err(StoreError::Damaged),
         original => original?,
     };
-    if original.commit.walk_system_tables()?.has_damage {
-        return Err(StoreError::Damaged);
-    }
 
+    // Each table is corrected even if another one needs a rebuild, which would drop the page.
+    let mut is_intact = !original.commit.walk_system_tables()?.has_damage;
     for table in [METADATA, TOPICS, SESSIONS, RECORDS, COPIES] {
-        if !original.is_intact(table.name())? {
-            return Err(StoreError::Damaged);
-        }
+        is_intact &= original.correct(table.name(), file)?;
+    }
+    if !is_intact {
+        return Err(StoreError::Damaged);
     }
 
     let integrity = Integrity::of(&original.commit, file.len()?)?;
@@ -179,6 +179,22 @@ impl<'a> Original<'a> {
         self.commit.pages(self.tree(table), |_| Ok(()))
     }
 
+    /// Corrects pages with one wrong bit in place, which takes no disk space. Returns whether the table is intact afterward.
+    fn correct(&self, table: &str, file: &DatabaseFile) -> Result<bool> {
+        let mut corrected = BTreeSet::new();
+        while !self.is_intact(table)? {
+            let Some((offset, byte)) = self.commit.find_correction(self.tree(table))? else { return Ok(false) };
+            // The disk has not kept the correction.
+            if !corrected.insert(offset) {
+                return Ok(false);
+            }
+
+            file.correct(offset, byte).map_err(|error| StoreError::of_repair(error.into()))?;
+            tracing::warn!(target: "dtt::topic", "the log {} had a wrong bit, which is corrected", file.path.display());
+        }
+        Ok(true)
+    }
+
     fn small_table(&self, table: &str) -> io::Result<Rows> {
         let mut rows = Rows::new();
         self.commit.rows::<io::Error>(self.tree(table), &mut Walk::default(), |key, value| {
@@ -209,7 +225,7 @@ impl<'a> Original<'a> {
                 return Err(StoreError::BeyondRepair);
             }
 
-            for (key, value) in self.intact_rows(COPIES.name())?.into_iter().chain(infer_file_rows(path)?) {
+            for (key, value) in substitute_file_rows(path, self.intact_rows(COPIES.name())?)? {
                 if schema::FILE_ROWS.contains(&&key[..]) {
                     rows.entry(key).or_insert(value);
                 }
@@ -229,9 +245,7 @@ impl<'a> Original<'a> {
         let mut copier = Copier::new(&target);
         let mut damaged = BTreeSet::new();
         for table in self.tables.keys() {
-            // Peers would skip the pieces that a partial download lists and lacks.
-            let is_left_out = table == TOPICS.name() || table == PIECES.name() && !self.is_intact(table)?;
-            if !is_left_out && !self.copy_table(table, &mut copier)? {
+            if !self.is_left_out(table)? && !self.copy_table(table, &mut copier)? {
                 damaged.insert(table.as_str());
             }
         }
@@ -249,6 +263,19 @@ impl<'a> Original<'a> {
         }
         copier.finish()?.commit()?;
         Ok(new_file)
+    }
+
+    fn is_left_out(&self, table: &str) -> io::Result<bool> {
+        // Peers would skip the pieces that a partial download lists and lacks.
+        if table == PIECES.name() {
+            return Ok(!self.is_intact(table)?);
+        }
+
+        // Only this row tells whether the copies are current, and its substitute would make them seem so.
+        if table == COPIES.name() {
+            return Ok(!self.intact_rows(METADATA.name())?.contains_key(schema::HEAD));
+        }
+        Ok(table == TOPICS.name())
     }
 
     /// Returns whether the table is intact.
@@ -319,15 +346,28 @@ fn has_unequal_copies(rows: &[(&[u8], &[u8])]) -> bool {
     false
 }
 
-/// For a file without copies of these rows. Nothing tells which records of a redo log it has, so all of them count as stranded.
-fn infer_file_rows(database: &Path) -> io::Result<Rows> {
-    let Some(redo) = disk::read(&redo_path(database))? else {
-        return Ok([(schema::FORMAT.to_vec(), vec![format::CLOSED_WITH_RECORDS])].into());
+/// The copies of the rows about the file, if they fit the redo log. An earlier release starts another one without updating them.
+fn substitute_file_rows(database: &Path, copies: Rows) -> io::Result<Rows> {
+    let redo = disk::read(&redo_path(database))?;
+    let id = redo.as_deref().and_then(frames::id_of);
+    let copied = copies.get(schema::HEAD).and_then(|head| postcard::from_bytes::<Head>(head).ok());
+
+    let mut rows = infer_file_rows(redo.as_deref());
+    if id.is_none() || id == copied.map(|head| head.id) {
+        rows.extend(copies);
+    }
+    Ok(rows)
+}
+
+/// Nothing tells which records of a redo log the file has, so all of them count as stranded.
+fn infer_file_rows(redo: Option<&[u8]>) -> Rows {
+    let Some(redo) = redo else {
+        return [(schema::FORMAT.to_vec(), vec![format::CLOSED_WITH_RECORDS])].into();
     };
 
-    let head = Head { id: frames::id_of(&redo).unwrap_or_default(), ..Head::default() };
+    let head = Head { id: frames::id_of(redo).unwrap_or_default(), ..Head::default() };
     let head = postcard::to_allocvec(&head).unwrap_or_default();
-    Ok([(schema::FORMAT.to_vec(), vec![format::OPEN]), (schema::HEAD.to_vec(), head)].into())
+    [(schema::FORMAT.to_vec(), vec![format::OPEN]), (schema::HEAD.to_vec(), head)].into()
 }
 
 fn salvage(copier: &mut Copier<'_>, topic: &TopicNumber, found: &Salvage) -> Result<()> {

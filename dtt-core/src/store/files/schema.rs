@@ -29,7 +29,7 @@ pub(crate) const PIECES: Table = TableDefinition::new("pieces");
 /// [`Kind`] ‖ the rest of the key → the row. Earlier releases do not make the table.
 pub(crate) const RECORDS: Table = TableDefinition::new("records");
 /// The named records and [`FILE_ROWS`] once more, under the same keys. A copy in the same table would usually lie in the same page. Earlier
-/// releases do not make the table.
+/// releases neither make nor update the table.
 pub(crate) const COPIES: Table = TableDefinition::new("copies");
 
 /// The keys of the file's format, of its place in the redo log, and of its path while it is open.
@@ -80,7 +80,7 @@ impl Record {
 pub(crate) enum Kind {
     /// Topic ‖ name → a named record, sealed.
     Record = 1,
-    /// Where earlier releases kept its copy.
+    /// The only copy that earlier releases read.
     RecordCopy = 2,
     /// Topic → the id of its journal, while that file exists.
     Journal = 3,
@@ -230,6 +230,31 @@ pub(crate) fn copy_file_rows(writing: &WriteTransaction) -> Result<()> {
         Change::Rows(vec![RowChange::new(COPIES, key.to_vec(), value)]).apply(writing)?;
     }
     Ok(())
+}
+
+/// An earlier release changes [`HEAD`] when it opens a topic, and leaves the copies as they are. Their access list may then lack a removal.
+pub(crate) fn has_current_copies(reading: &ReadTransaction) -> Result<bool> {
+    let copies = match reading.open_table(COPIES) {
+        Err(TableError::TableDoesNotExist(_)) => return Ok(false),
+        copies => copies?,
+    };
+
+    let copied = copies.get(HEAD)?.map(|head| head.value().to_vec());
+    let present = reading.open_table(METADATA)?.get(HEAD)?.map(|head| head.value().to_vec());
+    Ok(copied.is_some() && copied == present)
+}
+
+/// Replaces all copies with those of the present named records.
+pub(crate) fn renew_copies(writing: &WriteTransaction) -> Result<()> {
+    let first = [Kind::Record as u8];
+    let mut copies = Vec::new();
+    for row in writing.open_table(RECORDS)?.range(&first[..]..&prefix_end(&first)[..])? {
+        let (key, value) = row?;
+        copies.push(RowChange::new(COPIES, key.value().to_vec(), Some(value.value().to_vec())));
+    }
+
+    writing.delete_table(COPIES)?;
+    Change::Rows(copies).apply(writing)
 }
 
 /// Whether a row is of use although its page may be an older one. An older index, access list or place in the redo log would pass for the

@@ -27,6 +27,8 @@ const BRANCH: u8 = 2;
 const MAX_ORDER: u64 = 16;
 /// The same for a part of an entry, and for a retained value.
 const MAX_SCANNED_ORDER: u64 = 5;
+/// The search for a wrong bit hashes a page once for each of its bits.
+const MAX_CORRECTED_BYTES: usize = 16 << 10;
 
 /// Whether bytes begin like a page of a tree.
 pub fn is_page(bytes: &[u8]) -> bool {
@@ -187,6 +189,26 @@ impl<S: Source> Commit<S> {
         Ok(is_intact)
     }
 
+    /// The offset and the right value of a byte, if the first damaged page of a log's table has only one wrong bit.
+    pub fn find_correction(&self, tree: Tree) -> io::Result<Option<(u64, u8)>> {
+        let mut pending = Vec::from_iter(tree.root);
+        while let Some(pointer) = pending.pop() {
+            let place = self.geometry.place_of(pointer.number).unwrap_or_default();
+            let mut bytes = self.source.read(place.clone())?.unwrap_or_default();
+
+            if let Some(page) = Page::parse(&bytes, &tree)
+                && page.checksum() == pointer.checksum
+            {
+                pending.extend(page.children.iter().rev());
+                continue;
+            }
+
+            let corrected = correct_one_bit(&mut bytes, pointer.checksum);
+            return Ok(corrected.map(|at| (place.start + at as u64, bytes[at])));
+        }
+        Ok(None)
+    }
+
     /// Visits the rows of all that looks like a leaf, in the whole file. That finds the leaves below a lost branch, but also freed ones.
     pub fn scan<E: From<io::Error>>(&self, mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>) -> Result<(), E> {
         let mut start = PAGE_SIZE;
@@ -202,6 +224,36 @@ impl<S: Source> Commit<S> {
         }
         Ok(())
     }
+}
+
+/// Returns which byte it has changed. The checksum has 128 bits, so no stale or foreign page gets it by chance.
+fn correct_one_bit(page: &mut [u8], checksum: u128) -> Option<usize> {
+    if page.len() > MAX_CORRECTED_BYTES {
+        return None;
+    }
+
+    for at in 0..page.len() {
+        for bit in 0..8 {
+            page[at] ^= 1 << bit;
+            if used_bytes(page).is_some_and(|used| at < used.len() && XxHash3_128::oneshot(used) == checksum) {
+                return Some(at);
+            }
+            page[at] ^= 1 << bit;
+        }
+    }
+    None
+}
+
+/// What the checksum covers of a page whose rows vary in size. It reads only the last offset, which is much faster than parsing.
+fn used_bytes(page: &[u8]) -> Option<&[u8]> {
+    let [kind, _, low, high] = *page.first_chunk()?;
+    let count = usize::from(u16::from_le_bytes([low, high]));
+    let keys_at = match kind {
+        LEAF => 4 + 2 * ends_length(count, None),
+        BRANCH => 8 + (16 + 8) * (count + 1) + ends_length(count, None),
+        _ => return None,
+    };
+    page.get(..u32_at(page, keys_at - 4)?)
 }
 
 /// How a file is divided into regions.

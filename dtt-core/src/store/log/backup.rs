@@ -148,6 +148,7 @@ fn copy_tables(
     goes_on: impl Fn() -> Result<()>,
 ) -> Result<()> {
     let journals = source.salvage_journals(is_idle)?;
+    let has_current_copies = source.has_current_copies();
     let reading = source.begin_read()?;
     let mut copier = Copier::new(copy);
     copier.clear()?;
@@ -162,6 +163,9 @@ fn copy_tables(
     source.file.verify()?;
     let writing = copier.finish()?;
     Change::Rows(journals.iter().map(|(topic, journal)| journal.row(topic)).collect()).apply(&writing)?;
-    schema::mark_closed(&writing)?;
+    if !has_current_copies {
+        schema::renew_copies(&writing)?;
+    }
+    database::mark_backup(&writing)?;
     Ok(writing.commit()?)
 }

@@ -24,7 +24,7 @@ impl Log {
 }
 
 impl Records<'_> {
-    /// Fails with `InvalidData` if both copies are damaged. If only one is, it is written anew.
+    /// Fails with `InvalidData` if all copies are damaged. If only some are, they are written anew.
     pub(crate) fn get(&self, name: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         let Self(log) = self;
         let name = self.hashed(name);
@@ -38,27 +38,28 @@ impl Records<'_> {
         let Some(value) = copies.iter().flatten().find_map(|sealed| log.key.open(&name, sealed)) else {
             let is_damaged = copies.iter().any(Option::is_some);
             return if is_damaged {
-                Err(io::Error::new(io::ErrorKind::InvalidData, "both copies are damaged"))
+                Err(io::Error::new(io::ErrorKind::InvalidData, "all copies are damaged"))
             } else {
                 Ok(None)
             };
         };
 
-        let [first, _, second, _] = copies;
-        if first != second {
+        let [first, second, third, _] = copies;
+        if first != second || first != third {
             // A failure is reported as that of the log, and the record can be read all the same.
             let _ = self.commit(|tables| self.restore(tables));
         }
         Ok(Some(value.into()))
     }
 
-    /// The sealed record, the copy of an earlier release, the copy in the other table, and the one in memory. Remembers the first intact one.
+    /// The sealed record, the copy for earlier releases, the copy in the other table, and the one in memory. Remembers the first intact one.
     fn load(&self, tables: &Tables, name: &Name) -> Result<[Option<Vec<u8>>; 4]> {
         let mut known = self.0.known_records.lock().unpoisoned();
+        let has_current_copies = tables.database.has_current_copies();
         let copies = [
             tables.get(RECORDS, &self.key(Kind::Record, name))?,
             tables.get(RECORDS, &self.key(Kind::RecordCopy, name))?,
-            tables.get(COPIES, &self.key(Kind::Record, name))?,
+            tables.get(COPIES, &self.key(Kind::Record, name))?.filter(|_| has_current_copies),
             known.get(name).cloned(),
         ];
 
@@ -100,7 +101,7 @@ impl Records<'_> {
         [
             RowChange::new(RECORDS, self.key(Kind::Record, name), sealed.cloned()),
             RowChange::new(COPIES, self.key(Kind::Record, name), sealed.cloned()),
-            RowChange::removal(self.key(Kind::RecordCopy, name)),
+            RowChange::new(RECORDS, self.key(Kind::RecordCopy, name), sealed.cloned()),
         ]
     }
 

@@ -1,5 +1,6 @@
 //! One log on a real disk. `lab/delivery` has logs in a swarm, and disks that fail.
 
+mod downgrades;
 mod files;
 mod forgetting;
 pub(crate) mod kills;
@@ -38,6 +39,9 @@ fn files_in(folder: &Path) -> Files {
     let read = |path: PathBuf| Some((path.file_name()?.to_str()?.to_owned(), std::fs::read(path).ok()?));
     std::fs::read_dir(folder).unwrap().filter_map(|entry| read(entry.unwrap().path())).collect()
 }
+
+/// Opening a log would correct a single one.
+const TWO_BITS: u8 = 0b11;
 
 fn root(number: u8) -> Root {
     Root::from_bytes(&[number; 32])
@@ -249,7 +253,7 @@ async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
     }
 }
 
-/// Flips a bit in one copy of the only session's record.
+/// Flips bits in one copy of the only session's record.
 fn damage_index(folder: &Folder, copy: usize) {
     let mut copies = Vec::new();
     let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
@@ -260,12 +264,12 @@ fn damage_index(folder: &Folder, copy: usize) {
     // Equal copies are in one page, and pages that are no longer in use may have them, too.
     let equal = copies.iter().filter(|it| **it == copies[copy]).count();
     assert!(!offsets.is_empty() && offsets.len().is_multiple_of(equal));
-    offsets.iter().skip(copy % equal).step_by(equal).for_each(|at| file[at + 30] ^= 1);
+    offsets.iter().skip(copy % equal).step_by(equal).for_each(|at| file[at + 30] ^= TWO_BITS);
     std::fs::write(folder.file(), file).unwrap();
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
+async fn flipped_bits_in_the_index_do_not_bring_trimmed_messages_back() {
     let (folder, author) = (Folder::new("index"), session_id(1, 1));
     let log = folder.open(1).await;
     (0..3).for_each(|number| assert!(log.add(message(author, number))));

@@ -253,12 +253,12 @@ impl Disk {
         }
     }
 
-    /// Flips a bit in the middle of a long run of ciphertext, which is the content of a message.
-    pub(crate) fn flip_bit(&mut self, path: &Path) {
+    /// Flips two bits in the middle of a long run of ciphertext, such as a message. In a value, a node would correct a single one.
+    pub(crate) fn flip_bits(&mut self, path: &Path) {
         let is_ciphertext = |window: &[u8]| !window.windows(2).any(|pair| pair == [0, 0]);
         let windows = self.read(path).unwrap_or_default().as_chunks::<512>().0.iter().map(|it| &it[..]).enumerate();
         if let Some((window, _)) = windows.filter(|(_, window)| is_ciphertext(window)).choose(&mut rand::rng()) {
-            self.flip_bit_at(path, window * 512 + 256);
+            self.change_byte(path, window * 512 + 256, |byte| byte ^ 0b11_u8.rotate_left(rand::random_range(0..8)));
         }
     }
 

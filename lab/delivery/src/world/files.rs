@@ -225,7 +225,7 @@ fn damage_log(disk: &mut Disk, path: &Path) -> Harm {
             Harm::Overwritten
         }
         _ => {
-            disk.flip_bit(path);
+            disk.flip_bits(path);
             return Harm::Entry;
         }
     };

@@ -35,7 +35,9 @@ pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> Option<&'static str> 
     match random_range(0..8) {
         0 => page.fill(0),
         1 => rand::rng().fill_bytes(&mut page[..SECTOR]),
-        2 | 3 => page[random_range(0..PAGE_HEAD)] ^= 1 << random_range(0..8),
+        2 => page[random_range(0..PAGE_HEAD)] ^= 1 << random_range(0..8),
+        // A node may correct one bit, but never two.
+        3 => page[random_range(0..PAGE_HEAD)] ^= 0b11_u8.rotate_left(random_range(0..8)),
         4 | 5 => {
             disk.make_stale(path, start..start + length);
             return Some(stale);
@@ -49,7 +51,7 @@ pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> Option<&'static str> 
     Some(corrupt)
 }
 
-/// Changes a byte in both copies of each named record, of which the access list is one. Returns false if the file has none.
+/// Changes two bytes of each named record, such as the access list, in each page that has it. Returns false if the file has none.
 pub(super) fn damage_list(disk: &mut Disk, path: &Path) -> bool {
     let bytes = disk.read(path).unwrap_or_default().to_vec();
     let Layout { pages, records } = Layout::of(&bytes);
@@ -58,8 +60,10 @@ pub(super) fn damage_list(disk: &mut Disk, path: &Path) -> bool {
             let page = bytes.get(*start..start + length).unwrap_or_default();
             if let Some(at) = page.windows(sealed.len()).position(|window| window == sealed) {
                 // A flipped bit could undo an earlier damage of this record.
-                let offset = start + at + random_range(0..sealed.len());
+                let offset = start + at + random_range(0..sealed.len() - 1);
                 disk.change_byte(path, offset, |byte| byte.wrapping_add(random_range(1..9)));
+                // That may be a single bit, which a node corrects.
+                disk.change_byte(path, offset + 1, |byte| byte.wrapping_add(1));
             }
         }
     }

@@ -69,7 +69,7 @@ impl World<'_> {
             Step::FlipBit(who) => {
                 self.kill(who);
                 let log = self.log_file(who);
-                lock(&self.machines[who].disk).flip_bit(&log);
+                lock(&self.machines[who].disk).flip_bits(&log);
                 self.note_harm(who, Harm::Entry);
             }
             Step::CopyFiles(who) => {

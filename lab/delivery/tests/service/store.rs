@@ -206,7 +206,7 @@ fn a_damaged_entry_is_reported_and_then_comes_late_to_those_who_missed_it() {
         b.set_cut_off(true);
         let intact = lock(&b.disk).backup();
         let reader = loop {
-            lock(&b.disk).flip_bit("/log".as_ref());
+            lock(&b.disk).flip_bits("/log".as_ref());
             let damaged = lock(&b.disk).backup();
             // The bit may be in a page that is not in use.
             let trial = b.start().await.join_with(&author.invitation(), with_log()).await;

@@ -281,7 +281,7 @@ async fn records_outlast_trimming_deleting_a_lost_redo_log_and_one_damaged_copy(
         for table in damaged {
             let page = pages::pages_of(&file, table)[0];
             let at = (page..file.len()).find(|at| file[*at..].starts_with(&sealed)).unwrap();
-            file[at + 25] ^= 1;
+            file[at + 25] ^= TWO_BITS;
         }
         fs::write(folder.file(), file).unwrap();
         let log = folder.open(1).await;
@@ -291,7 +291,7 @@ async fn records_outlast_trimming_deleting_a_lost_redo_log_and_one_damaged_copy(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wrong_bit_in_the_table_of_topics_costs_no_message_and_no_record() {
+async fn wrong_bits_in_the_table_of_topics_cost_no_message_and_no_record() {
     let folder = Folder::new("topics");
     for (topic, count) in [(1, 3), (2, 1)] {
         let log = open(&folder.file(), &root(topic)).await;
@@ -308,7 +308,11 @@ async fn a_wrong_bit_in_the_table_of_topics_costs_no_message_and_no_record() {
     // The last one gives the topic the other topic's number.
     for byte in [name, name + 15, number, number + 3] {
         let mut file = whole.clone();
-        places.iter().for_each(|at| file[at + byte] ^= 1);
+        for at in &places {
+            file[at + byte] ^= 1;
+            // The page's padding. A single wrong bit would be corrected.
+            file[at / 4096 * 4096 + 1] ^= 1;
+        }
         fs::write(folder.file(), file).unwrap();
         for (topic, count) in [(1, 3), (2, 1)] {
             let log = open(&folder.file(), &root(topic)).await;

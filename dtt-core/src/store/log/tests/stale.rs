@@ -38,7 +38,7 @@ fn replace_page(folder: &Folder, table: &str, number: usize, content: &[u8]) {
     fs::write(folder.file(), file).unwrap();
 }
 
-fn list(log: &Log) -> Option<Vec<u8>> {
+pub(super) fn list(log: &Log) -> Option<Vec<u8>> {
     log.records().get("list").unwrap().map(|list| list.to_vec())
 }
 
@@ -83,11 +83,40 @@ async fn an_older_record_never_stands_in_for_a_lost_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wrong_bit_in_one_copy_of_the_index_loses_nothing() {
+async fn one_wrong_bit_in_a_page_is_corrected_without_a_rebuild() {
+    let folder = Folder::new("corrected");
+    written_twice(&folder).await;
+    let log = folder.open(SIZE).await;
+    log.records().put(&[("large", Some(&[0; 3000]))]).unwrap();
+    log.close().await.unwrap();
+
+    let intact = folder.files();
+    assert!(pages_of(&intact["log"], "records").len() > 2, "it has a branch");
+
+    // The kind, the number of rows, an offset or a child's checksum, and what follows.
+    for offset in [0, 2, 8, 30] {
+        let mut file = intact["log"].clone();
+        for table in ["dtt log", "topics", "sessions", "records", "copies"] {
+            for page in pages_of(&intact["log"], table) {
+                file[page + offset] ^= 4;
+            }
+        }
+        fs::write(folder.file(), file).unwrap();
+
+        let log = folder.open(SIZE).await;
+        assert_eq!((list(&log).unwrap(), log.health().damaged), (b"new".to_vec(), 0), "{offset}");
+        assert_eq!(check(&log.reader()).await.messages, COUNT, "{offset}");
+        assert!(!is_rebuilt(&folder), "{offset}");
+        log.close().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_bits_in_one_copy_of_the_index_lose_nothing() {
     let folder = Folder::new("index-bit");
     written_twice(&folder).await;
     let mut page = page_of(&folder.files()["log"], "sessions", 0);
-    page[100] ^= 1;
+    page[100] ^= TWO_BITS;
     replace_page(&folder, "sessions", 0, &page);
 
     let log = folder.open(SIZE).await;

@@ -79,7 +79,7 @@ async fn a_backup_has_the_values_in_secret_and_a_damaged_one_is_reported() {
     assert!(!file.windows(6).any(|it| it == b"secret"));
     assert_eq!(versions(&copy).await, (vec![("a secret key".into(), 1)], String::new()));
     let at = file.windows(sealed.len()).position(|it| it == sealed).unwrap();
-    file[at + 50] ^= 1;
+    file[at + 50] ^= TWO_BITS;
     std::fs::write(&copy, file).unwrap();
     assert_eq!(
         versions(&copy).await,
