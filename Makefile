@@ -201,9 +201,11 @@ bench: ## One benchmark: NAME=rivals (root, 35 min), local, values, fleet, mqtt,
 ##@ Packages
 
 # The Rust library is left out: beside it the compiler does no link-time optimization, and the others are a third larger.
-# On this system rustc links with lld, which keeps only one of several equal functions.
-COMMA = ,
-FOLD = $(if $(filter x86_64-unknown-linux-gnu,$(shell rustc -vV | sed -n 's/^host: //p')),-C link-arg=-Wl$(COMMA)--icf=all)
+# On this system rustup's rustc links with lld, which keeps only one of several equal functions. A distribution's rustc may link with
+# GNU ld, which refuses that option, so an empty program tries it first.
+ICF = -C link-arg=-Wl,--icf=all
+ACCEPTED_ICF = $(shell work=$$(mktemp -d) && echo 'fn main() {}' | rustc $(ICF) -o "$$work/empty" - 2>/dev/null && echo $(ICF); rm -rf "$$work")
+FOLD = $(if $(filter x86_64-unknown-linux-gnu,$(shell rustc -vV | sed -n 's/^host: //p')),$(ACCEPTED_ICF))
 SHARED = $(if $(filter Darwin,$(shell uname -s)),dylib,so)
 
 library: ## libdtt as it is shipped, optimized and stripped: target/release/libdtt.so and libdtt.a
