@@ -423,10 +423,18 @@ fn a_leaf_gets_the_values_of_its_filters_and_no_others() {
 }
 
 #[test]
-fn a_leaf_with_filters_is_no_source() {
-    let asking = |outcome| Run::written().leaf(&["slow/#"]).calls(OperationKind::Values, 20..40, outcome).violated();
-    assert_eq!(asking(Outcome::Failed(ErrorKind::Timeout)), NONE);
-    assert_eq!(asking(Outcome::Done), ["values answers"]);
+fn a_leaf_with_filters_is_a_source_for_a_keeper_and_none_for_a_member_that_awaits_its_keeper() {
+    let asking = |outcome| Run::written().leaf(&["slow/#"]).calls(OperationKind::Values, 20..40, outcome);
+    assert_eq!(asking(Outcome::Failed(ErrorKind::Timeout)).violated(), ["values progress"]);
+    assert_eq!(asking(Outcome::Done).violated(), NONE);
+
+    let awaits_keeper = |run: &mut Run| {
+        let log = run.scenario.members[0].log.take();
+        run.scenario.members.push(Member { log, ..Member::default() });
+        run.scenario.ticket_members = vec![2];
+    };
+    assert_eq!(asking(Outcome::Failed(ErrorKind::Timeout)).with(awaits_keeper).violated(), NONE);
+    assert_eq!(asking(Outcome::Done).with(awaits_keeper).violated(), ["values answers"]);
 }
 
 #[test]
