@@ -60,14 +60,16 @@ _looking: weakref.WeakSet[asyncio.AbstractEventLoop] = weakref.WeakSet()
 class _Stage(enum.Enum):
     """How far the exit has come."""
 
-    RUNNING = enum.auto()
-    PARKING = enum.auto()
-    UNPARKED = enum.auto()
+    RUNNING = 1
+    PARKING = 2
+    UNPARKED = 3
 
 
 _stage = _Stage.RUNNING
 #: Held while the nodes close at exit. A real thread waits for it, also under gevent.
 _closing: threading.Lock = _green.original("_thread", "allocate_lock")()
+#: Held from the exit on, unless there is no thread to park.
+_parking: threading.Lock = _green.original("_thread", "allocate_lock")()
 
 
 def is_forked() -> bool:
@@ -127,16 +129,16 @@ def forget(number: int) -> bool:
 def _wake() -> None:
     """Wakes waits until the process exits, and all that remain if the exit outlasts ``PARKING_LIMIT``."""
     global _stage
-    sleep = _green.original("time", "sleep")
     while (numbers := _dtt.take_wakes()) is not None:
         _wake_each(numbers)
 
     _services.detach("dtt-wake")
     with _closing:
-        sleep(PARKING_LIMIT)
+        is_nobody_parked = _parking.acquire(timeout=PARKING_LIMIT)
 
     _stage = _Stage.UNPARKED
-    _wake_each(list(_waits))
+    if not is_nobody_parked:
+        _wake_each(list(_waits))
 
 
 def _wake_each(numbers: list[int]) -> None:
@@ -323,6 +325,7 @@ def end() -> None:
         return
 
     threading.excepthook = functools.partial(_report_unless_closed, threading.excepthook)
+    _parking.acquire()
     with _closing:
         # Only that thread can end the parking, and Python starts no thread at exit.
         _stage = _Stage.PARKING if _services.is_running("dtt-wake") else _Stage.UNPARKED
@@ -333,6 +336,12 @@ def end() -> None:
     for stop in (_dtt.stop_rotations, _dtt.stop_log):
         stop()
     _services.join(THREADS_LIMIT)
+
+    # A subinterpreter aborts the process if it ends while a thread is left.
+    daemons = [thread for thread in threading.enumerate() if thread.daemon and thread is not threading.current_thread()]
+    if [thread.name for thread in daemons] == ["dtt-wake"]:
+        _parking.release()
+        daemons[0].join(THREADS_LIMIT)
 
 
 def _report_unless_closed(

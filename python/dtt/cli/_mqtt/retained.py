@@ -22,8 +22,8 @@ SETTLE_TIME = 2
 
 
 class Direction(enum.Enum):
-    TO_TOPIC = enum.auto()
-    TO_BROKER = enum.auto()
+    TO_TOPIC = 1
+    TO_BROKER = 2
 
 
 @dataclass(frozen=True)
