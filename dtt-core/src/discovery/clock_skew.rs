@@ -257,6 +257,7 @@ mod tests {
         let scanned = keys.slots_around(100 * v2::PERIOD, MIN_OFFSET..=MAX_OFFSET);
         assert_eq!(scanned[..9], [100, 101, 99, 102, 98, 104, 96, 106, 94]);
         assert_eq!(scanned.iter().max(), Some(&124), "twelve hours ahead");
+        assert!(scanned.contains(&95), "two hours behind, and just before the period began");
     }
 
     #[test]

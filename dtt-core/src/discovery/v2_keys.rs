@@ -58,7 +58,15 @@ impl KeySchedule for TopicKeys {
         // The hour before and after, and then whole hours, as with a wrong time zone.
         let (now, hour) = (Period::at(unix_seconds).number(), 3600 / PERIOD);
         let offsets = (0..=hour).chain((2..=MAX_HOURS).map(|hours| hours * hour));
-        offsets.flat_map(|offset| [now + offset, now.saturating_sub(offset)]).skip(1).collect()
+        let mut slots: Vec<u64> =
+            offsets.flat_map(|offset| [now + offset, now.saturating_sub(offset)]).skip(1).collect();
+
+        // Early in a period, a member may have a record only in the one before.
+        if Period::at(unix_seconds.saturating_sub(TOLERANCE)).number() < now {
+            let earlier = slots.iter().map(|slot| slot.saturating_sub(1)).filter(|slot| !slots.contains(slot));
+            slots.extend(earlier.collect::<Vec<_>>());
+        }
+        slots
     }
 
     fn decode_hints(&self, extension: &[u8]) -> Result<Vec<(HintOwner, AddressHint)>, HintsError> {
