@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from clocks import PRELOAD
 from conftest import PATIENCE
 from test_cli import DTT
 
@@ -149,8 +150,7 @@ def try_twice(cause: Cause, folder: Path) -> None:
     (folder / "owner").write_bytes(owner.to_bytes())
     (folder / "ticket").write_text(str(dtt.Ticket.managed(owner.id) if cause.is_managed else dtt.Ticket.create()))
     (folder / "other").write_text(str(dtt.Ticket.create()))
-    faketime = subprocess.check_output(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True).strip()
-    clock = {"LD_PRELOAD": faketime, "FAKETIME": cause.clock, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    clock = PRELOAD | {"FAKETIME": cause.clock}
 
     with contextlib.ExitStack() as stack:
         ours = Machine(folder, stack)

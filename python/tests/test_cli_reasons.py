@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes.util
 import http.server
 import os
-import shutil
 import socket
 import subprocess
 import sys
@@ -14,6 +13,7 @@ import time
 from pathlib import Path
 
 import pytest
+from clocks import needs_faketime, with_clock
 from conftest import PATIENCE, eventually
 from test_cli import dtt_command, here
 from test_cli_scripts import PATIENT, Shell, ended
@@ -103,14 +103,12 @@ def test_a_relay_that_refuses_is_left_although_its_token_is_kept(shell: Shell) -
     assert line_with("refuses this node", sub) != line_with("refuses this node", sub)
 
 
-@pytest.mark.skipif(not shutil.which("faketime"), reason="it needs faketime")
+@needs_faketime
 def test_a_wrong_clock_is_named_and_setting_it_needs_no_restart(shell: Shell, tmp_path: Path) -> None:
     topic = shell.member(log=tmp_path / "log")
     clock, key = tmp_path / "clock", ("--key-file", tmp_path / "key")
     clock.write_text("-3h")
-    library = subprocess.check_output(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True).strip()
-    settings = [f"FAKETIME_TIMESTAMP_FILE={clock}", "FAKETIME_CACHE_DURATION=1", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
-    shell.prefix = ["env", f"LD_PRELOAD={library}", *settings]
+    shell.prefix = with_clock(FAKETIME_TIMESTAMP_FILE=str(clock), FAKETIME_CACHE_DURATION="1")
     line_with("does not answer the join", shell.start("sub", "-v", "--no-internet", *key))
     shell.prefix = []
     for command in "pub", "get":

@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 import json
 import select
-import shutil
 import time
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 import pytest
+from clocks import needs_faketime, with_clock
 from conftest import PATIENCE
 from test_cli_scripts import PATIENT, Shell, ended
 
@@ -20,7 +20,6 @@ from dtt import blocking, cli
 from dtt.cli import _selection, _since
 
 ONE_WAY = "dtt sub never goes through a holder"
-needs_faketime = pytest.mark.skipif(not shutil.which("faketime"), reason="it needs faketime")
 
 
 @pytest.fixture
@@ -41,7 +40,7 @@ def printed(shell: Shell, *arguments: str | Path) -> list[str]:
 def keeper_with(shell: Shell, log: Path, *offsets: str) -> blocking.Topic:
     """Each message is written at an offset from now, which is also its content."""
     for offset in offsets:
-        shell.prefix = ["faketime", "-f", offset]
+        shell.prefix = with_clock(FAKETIME=offset)
         assert shell.run("pub", "--log", log, "--wait", "0", input=offset.encode())[0] == 0
 
     shell.prefix = []
@@ -108,7 +107,7 @@ def test_since_is_exact(shell: Shell, tmp_path: Path, has_log: bool) -> None:
 @needs_faketime
 def test_since_finds_a_message_whose_clock_was_ahead(shell: Shell, tmp_path: Path) -> None:
     shell.member(log=tmp_path / "keeper").broadcast(b"now")
-    shell.prefix = ["faketime", "-f", "+10m"]
+    shell.prefix = with_clock(FAKETIME="+10m")
     assert shell.run("pub", "-m", "ahead", *PATIENT)[0] == 0
 
     shell.prefix = []

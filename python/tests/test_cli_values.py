@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import base64
 import json
-import os
-import shutil
 import signal
 import subprocess
 from pathlib import Path
 
 import pytest
+from clocks import needs_faketime, with_clock
 from conftest import PATIENCE, eventually
 from holders import is_held, one_way
 from test_cli import DTT, here
@@ -63,11 +62,10 @@ def test_a_filter_deletes_every_key_that_matches(shell: Shell, tmp_path: Path) -
     assert shell.run("delete", "kitchen/#", *PATIENT)[0] == 2, "a key is never taken for a filter"
 
 
-@pytest.mark.skipif(not shutil.which("faketime"), reason="it needs faketime")
+@needs_faketime
 def test_a_confirmed_write_beats_one_from_a_clock_that_was_ahead(shell: Shell, tmp_path: Path) -> None:
-    ahead = ["faketime", "-f", "+10y", *DTT, "set", str(shell.ticket), "key", "-m", "ahead", "--wait", "0"]
-    environment = os.environ | {"FAKETIME_DONT_FAKE_MONOTONIC": "1"}
-    subprocess.run([*ahead, "--log", tmp_path / "keeper", *here(shell.testnet)], env=environment, check=True)
+    ahead = [*with_clock(FAKETIME="+10y"), *DTT, "set", str(shell.ticket), "key", "-m", "ahead", "--wait", "0"]
+    subprocess.run([*ahead, "--log", tmp_path / "keeper", *here(shell.testnet)], check=True)
     write = ("key", "--log", tmp_path / "cron", "--stores", "1")
     code, _, errors = shell.run("set", *write, "-m", "alone", "--wait", "0")
     assert (code, "written, but" in errors) == (cli.NOBODY, True), errors

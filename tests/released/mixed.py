@@ -686,7 +686,8 @@ def one_swarm(oldest: str, *rest: str) -> None:
 def expiring_proofs(*arguments: str) -> None:
     """Today's node ends the subscriptions of each release when their proofs expire, and the release subscribes again."""
     *releases, _ = arguments
-    library = subprocess.check_output(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True).strip()
+    # Not through the command `faketime`: python/tests/clocks.py says why.
+    library = "/usr/$LIB/faketime/libfaketimeMT.so.1"
 
     with tempfile.TemporaryDirectory() as folder:
         clock = Path(folder, "clock")
