@@ -1,10 +1,13 @@
 """Measures a fleet of devices with one keeper, beside brokers with TLS. `make bench NAME=fleet` starts it.
 
-usage: fleet.py [jobs] [sensors] [members] [confirmations]
+usage: fleet.py [jobs] [sensors] [members] [confirmations] [everyday] [JOB ...]
+
+Without arguments, it runs all. `everyday` stands for each JOB of fleet_jobs.py.
 
 mosquitto runs with QoS 1, and NATS JetStream with a flush for each message. DTT_SENSORS has the numbers of sensors whose
 confirmations are measured (20,200,2000), and DTT_LINKS their links (near,city).
 All devices are nodes of one process. Bytes are those of the keeper's link, in both directions, with IP headers.
+The everyday jobs run on a veth pair, and also count the traffic among the devices and with the DHT.
 """
 
 from __future__ import annotations
@@ -16,18 +19,23 @@ import tempfile
 import time
 from pathlib import Path
 
+from fleet_devices import LEAF
+from fleet_jobs import JOBS
 from hosts import BUILD, HERE, Host, World
 from members import NET
 
 Figures = dict[str, float]
 
-LEAF = "delivery.publish_only=true"
 #: Seconds from one reading of a sensor to its next.
 PERIOD = 10
 #: Seconds in which the idle traffic is counted.
 IDLE = 20
 #: Readings a second of all sensors together, while the delay of a confirmation is measured.
 RATE = 20
+#: The columns of the everyday jobs, and their decimal places.
+COLUMNS = {"ms": 3, "server ms": 3, "switches": 1, "written": 0, "packets": 2, "bytes": 0}
+#: Bytes of each packet that a veth pair counts, and loopback does not.
+ETHERNET_HEADER = 14
 CERTIFICATE = (
     "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=rivals -keyout key.pem -out cert.pem"
 )
@@ -39,7 +47,8 @@ def start(world: World, system: str, number: int) -> Host:
 
 def serve(world: World, system: str) -> tuple[Host, Host, str]:
     """The keeper or the broker, the process of the devices, and what the devices need to join."""
-    folder = Path(world.enter_context(tempfile.TemporaryDirectory()))
+    # The folder for temporary files may be in memory, where a flush costs nothing.
+    folder = Path(world.enter_context(tempfile.TemporaryDirectory(dir=BUILD)))
     world.wire(3)
     if world.link is None:
         # A veth pair has only two ends, so the DHT shares the devices' host.
@@ -62,6 +71,8 @@ def serve(world: World, system: str) -> tuple[Host, Host, str]:
     devices = start(world, system, 1)
     # The first job pays for the imports, and lets the keeper's start end.
     time.sleep(3)
+    if system == "nats":
+        devices.ask("create_streams", contact=contact)
     devices.ask("run_jobs", count=1, contact=contact, options=LEAF)
     return keeper, devices, contact
 
@@ -131,16 +142,90 @@ def confirmations(world: World, system: str, count: int) -> Figures:
     return figures
 
 
+def counters(server: Host, devices: Host) -> Figures:
+    link = devices.interface("net0")
+    loopback = devices.interface("lo")
+    link_packets = link.packets_sent + link.packets_received
+    link_bytes = link.bytes_sent + link.bytes_received - ETHERNET_HEADER * link_packets
+    return {
+        "server ms": processor_ms(server),
+        "written": server.bytes_written(),
+        "packets": link_packets + loopback.packets_sent,
+        "bytes": link_bytes + loopback.bytes_sent,
+    }
+
+
+def everyday_job(name: str, server: Host, devices: Host, contact: str) -> Figures:
+    devices.ask("prepare_job", name=name, contact=contact)
+    # The preparation's last acknowledgments are not to be counted.
+    time.sleep(1)
+
+    switches = server.switches()
+    before = counters(server, devices)
+    totals = {"ms": devices.ask("time_job")}
+    for column, count in counters(server, devices).items():
+        totals[column] = count - before[column]
+    totals["switches"] = (server.switches() - switches).total()
+    devices.ask("end_job")
+
+    job = JOBS[name]
+    return {column: total / job.steps / job.units for column, total in totals.items()}
+
+
+def everyday_jobs(system: str, names: list[str]) -> dict[str, Figures]:
+    with World("fleet", "near") as world:
+        server, devices, contact = serve(world, system)
+        return {name: everyday_job(name, server, devices, contact) for name in names}
+
+
+def row(*cells: str) -> str:
+    return f"| {' | '.join(cells)} |"
+
+
+def rounded(figures: Figures) -> list[str]:
+    return [f"{figures[column]:,.{places}f}" for column, places in COLUMNS.items()]
+
+
+def ratios(dtt: Figures, nats: Figures) -> list[str]:
+    return [f"{dtt[column] / nats[column]:.2f}" if nats[column] else "" for column in COLUMNS]
+
+
+def compare_everyday_jobs(names: list[str]) -> None:
+    dtt = everyday_jobs("dtt", names)
+    nats = everyday_jobs("nats", names)
+
+    lines = [row("job", "system", *COLUMNS), "|---|---|" + "--:|" * len(COLUMNS)]
+    for name in names:
+        lines.append(row(f"{name}: {JOBS[name].description}", "dtt", *rounded(dtt[name])))
+        lines.append(row("", "NATS", *rounded(nats[name])))
+        lines.append(row("", "ratio", *ratios(dtt[name], nats[name])))
+
+    table = "\n".join(lines)
+    (BUILD / "everyday.md").write_text(f"{table}\n")
+    print(f"{table}\n", flush=True)
+
+
 def main() -> None:
+    known = ["jobs", "sensors", "members", "confirmations", "everyday", *JOBS]
+    parts = sys.argv[1:] or known
+    for part in parts:
+        if part not in known:
+            sys.exit(f"unknown part {part!r}: choose from {', '.join(known)}")
+
     BUILD.mkdir(parents=True, exist_ok=True)
     subprocess.run(["openssl", *CERTIFICATE.split()], cwd=BUILD, check=True, capture_output=True)
+
+    names = [name for name in JOBS if name in parts or "everyday" in parts]
+    if names:
+        compare_everyday_jobs(names)
+
     both = ["dtt", "mosquitto"]
     runs = [(jobs, "city", both, [10, 80]), (sensors, "city", both, [20, 200]), (members, "city", ["dtt"], [100])]
     fleets = [int(count) for count in os.environ.get("DTT_SENSORS", "20,200,2000").split(",")]
     for link in os.environ.get("DTT_LINKS", "near,city").split(","):
         runs.append((confirmations, link, ["dtt", "nats"], fleets))
     for measure, link, systems, counts in runs:
-        if measure.__name__ not in (sys.argv[1:] or [measure.__name__]):
+        if measure.__name__ not in parts:
             continue
         for system in systems:
             for count in counts:

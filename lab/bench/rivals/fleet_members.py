@@ -5,112 +5,24 @@ from __future__ import annotations
 import asyncio
 import importlib
 import json
-import os
+import logging
 import resource
-import ssl
 import statistics
 import sys
 import time
-from typing import Any, Protocol
 
+from fleet_devices import Client, Device, Dtt, JetStream, Mqtt, node_config
+from fleet_jobs import JOBS, Clients
 from members import NET
 
-#: Seconds that a job or a confirmation may take.
-LIMIT = 30
-PAYLOAD = 100
-
-
-class Device(Protocol):
-    async def start(self, contact: str, options: str) -> None: ...
-
-    async def publish(self) -> None:
-        """Returns when the message is confirmed."""
-
-    async def write(self, key: str) -> None:
-        """The same for a retained value."""
-
-    async def finish(self) -> None:
-        """Publishes once, waits until that is safe, and disconnects."""
-
-
-def node_config(address: str, options: str) -> Any:
-    offline = f"relays=disabled,address_lookups=disabled,port_mapping=false,bind_addresses={address}:0"
-    config = importlib.import_module("dtt").NodeConfig().with_options(f"{offline},dht.bootstrap={NET}3:6881,dht.port=0")
-    return config.with_options(options) if options else config
-
-
-class Dtt:
-    async def start(self, contact: str, options: str) -> None:
-        dtt = importlib.import_module("dtt")
-        self.node = await dtt.Node(node_config(f"{NET}2", options)).__aenter__()
-        self.topic = await self.node.join(dtt.Ticket(contact))
-
-    async def publish(self) -> None:
-        await self.topic.confirm(await self.topic.broadcast(os.urandom(PAYLOAD)), stores=1, timeout=LIMIT)
-
-    async def write(self, key: str) -> None:
-        await self.topic.set(key, os.urandom(PAYLOAD), stores=1, timeout=LIMIT)
-
-    async def finish(self) -> None:
-        await self.topic.broadcast(os.urandom(PAYLOAD))
-        is_synced = await self.node.sync(LIMIT)
-        await self.node.close()
-        if not is_synced:
-            raise TimeoutError
-
-
-def tls_context() -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations("cert.pem")
-    context.check_hostname = False
-    return context
-
-
-class JetStream:
-    async def start(self, contact: str, _: str) -> None:
-        self.client = await importlib.import_module("nats").connect(f"tls://{contact}:4222", tls=tls_context())
-        self.stream = self.client.jetstream(timeout=LIMIT)
-        await self.stream.add_stream(name="fleet", subjects=["readings.>"])
-
-    async def publish(self) -> None:
-        await self.write("all")
-
-    async def write(self, key: str) -> None:
-        await self.stream.publish(f"readings.{key}", os.urandom(PAYLOAD))
-
-    async def finish(self) -> None:
-        await self.publish()
-        await self.client.close()
-
-
-class Mqtt:
-    async def start(self, contact: str, _: str) -> None:
-        mqtt = importlib.import_module("paho.mqtt.client")
-        self.client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)
-        self.client.tls_set_context(tls_context())
-        await asyncio.to_thread(self.client.connect, contact, 8883)
-        self.client.loop_start()
-
-    async def send(self, topic: str, retain: bool) -> None:
-        sent = self.client.publish(topic, os.urandom(PAYLOAD), qos=1, retain=retain)
-        await asyncio.to_thread(sent.wait_for_publish, LIMIT)
-        if not sent.is_published():
-            raise TimeoutError
-
-    async def publish(self) -> None:
-        await self.send("readings", False)
-
-    async def write(self, key: str) -> None:
-        await self.send(key, True)
-
-    async def finish(self) -> None:
-        await self.publish()
-        self.client.disconnect()
+CLIENTS: dict[str, type[Client]] = {"dtt": Dtt, "nats": JetStream}
+DEVICES: dict[str, type[Device]] = {**CLIENTS, "mosquitto": Mqtt}
 
 
 class Commands:
-    def __init__(self, kind: type[Device]) -> None:
-        self.kind = kind
+    def __init__(self, system: str) -> None:
+        self.system = system
+        self.kind = DEVICES[system]
         self.devices: list[Device] = []
 
     async def serve_dht(self) -> None:
@@ -124,6 +36,30 @@ class Commands:
         self.node = await dtt.Node(node_config(f"{NET}1", "")).__aenter__()
         self.topic = await self.node.join(dtt.Ticket.create(), log=log)
         return str(self.topic.ticket(addresses=True))
+
+    async def create_streams(self, contact: str) -> None:
+        client = JetStream()
+        await client.connect(contact)
+        await client.create_streams()
+        await client.close()
+
+    async def prepare_job(self, name: str, contact: str) -> None:
+        self.job = JOBS[name]
+        self.clients = Clients(CLIENTS[self.system], contact)
+        self.step = await self.job.prepare(self.clients)
+
+    async def time_job(self) -> float:
+        """The milliseconds of all steps, without the pauses."""
+        seconds = 0.0
+        for _ in range(self.job.steps):
+            began = time.monotonic()
+            await self.step()
+            seconds += time.monotonic() - began
+            await asyncio.sleep(self.job.pause)
+        return seconds * 1e3
+
+    async def end_job(self) -> None:
+        await self.clients.close()
 
     async def start(self, count: int, contact: str, options: str) -> None:
         self.devices = [self.kind() for _ in range(count)]
@@ -205,10 +141,12 @@ class Commands:
 
 
 async def main() -> None:
+    # nats-py makes asyncio warn whenever a TLS connection closes.
+    logging.getLogger("asyncio").setLevel(logging.ERROR)
+
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    kinds: dict[str, type[Device]] = {"dtt": Dtt, "mosquitto": Mqtt, "nats": JetStream}
-    commands = Commands(kinds[sys.argv[1]])
+    commands = Commands(sys.argv[1])
     while line := await asyncio.to_thread(sys.stdin.readline):
         command = json.loads(line)
         print(json.dumps(await getattr(commands, command.pop("do"))(**command)), flush=True)

@@ -10,8 +10,9 @@ import signal
 import subprocess
 import sys
 import time
+from collections import Counter
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
 
 from members import NET, PATIENCE
 
@@ -20,6 +21,15 @@ HERE = Path(__file__).resolve().parent
 BUILD = HERE.parents[2] / "target/rivals"
 #: Milliseconds one way, loss in percent, and Mbit/s. A link without them is a veth pair, or that of `wire_homes`.
 LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 1, 100), "city": (5, 0, 100), "homes": None}
+
+
+class Interface(NamedTuple):
+    """The counters of a network device."""
+
+    bytes_received: int
+    packets_received: int
+    bytes_sent: int
+    packets_sent: int
 
 
 class Host:
@@ -46,16 +56,29 @@ class Host:
         while time.time() < end and self.ask("count") < count:
             time.sleep(0.1)
 
+    def interface(self, device: str) -> Interface:
+        columns = (self.proc / "net/dev").read_text().split(f"{device}:")[1].split()
+        return Interface(int(columns[0]), int(columns[1]), int(columns[8]), int(columns[9]))
+
     def bytes_sent(self, device: str = "net0") -> int:
         """With their IP headers."""
-        return int((self.proc / "net/dev").read_text().split(f"{device}:")[1].split()[8])
+        return self.interface(device).bytes_sent
 
     def bytes_received(self) -> int:
-        return int((self.proc / "net/dev").read_text().split("net0:")[1].split()[0])
+        return self.interface("net0").bytes_received
 
     def bytes_written(self) -> int:
         """Of the pages that the process has made dirty."""
         return int((self.proc / "io").read_text().split("\nwrite_bytes:")[1].split()[0])
+
+    def switches(self) -> Counter[str]:
+        """The voluntary context switches, by thread, since a thread that ends takes its count with it."""
+        counts: Counter[str] = Counter()
+        for thread in (self.proc / "task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                status = (thread / "status").read_text()
+                counts[thread.name] = int(status.split("\nvoluntary_ctxt_switches:")[1].split()[0])
+        return counts
 
     def resident_mib(self) -> float:
         return int((self.proc / "status").read_text().split("\nVmRSS:")[1].split()[0]) / 1024
