@@ -10,8 +10,8 @@ use crate::{
     content::{Content, Given},
     fault::{Fault, Result},
     ids::hex,
+    join_target::{GivenPlace, place},
     options::{OptionValue, read, whole},
-    place::{GivenPlace, place},
     rotation::Rotation,
 };
 

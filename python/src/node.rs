@@ -12,7 +12,7 @@ use crate::{
     config::{node_config, optional, seconds, topic_config},
     error::Fault,
     ids::NodeId,
-    place,
+    join_target,
     rotation::Rotation,
     runtime::{self, Engine},
     stats,
@@ -61,7 +61,7 @@ impl Node {
         shown: (Option<Bound<'_, PyAny>>, Option<Bound<'_, PyAny>>),
         access: (Option<PathBuf>, Option<Bound<'_, NodeId>>),
     ) -> PyResult<Call> {
-        let (node, place) = (self.0.get()?.clone(), place::place(place, secret)?);
+        let (node, place) = (self.0.get()?.clone(), join_target::place(place, secret)?);
         let mut options = JoinOptions::default();
         let timeout = timeout.map(|timeout| seconds("timeout", timeout)).transpose()?;
         let (nick, status) = shown;

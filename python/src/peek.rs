@@ -12,7 +12,7 @@ use crate::{
     config::{dht_config, optional},
     error::Fault,
     ids::NodeId,
-    place::place,
+    join_target::place,
     rotation::Rotation,
     ticket::Ticket,
 };

@@ -28,7 +28,7 @@ mod names;
 mod node;
 /// cbindgen:ignore
 mod old;
-mod remembering;
+mod persistence;
 mod removal;
 mod requests;
 mod rotation;
@@ -61,7 +61,7 @@ pub use members::*;
 pub use names::*;
 pub use node::*;
 pub use old::*;
-pub use remembering::*;
+pub use persistence::*;
 pub use removal::*;
 pub use requests::*;
 pub use rotation::*;

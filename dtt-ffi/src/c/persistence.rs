@@ -1,4 +1,4 @@
-//! What a topic remembers, and who has it.
+//! A topic's log, and the confirmation of messages.
 
 use std::ffi::c_char;
 
