@@ -93,8 +93,23 @@ func NewManagedTicket(owner NodeID) (string, error) {
 	return take(ticket), err
 }
 
-// Invite makes a ticket with which one key can call [Node.JoinTicket]. It expires after 1 s to 365 days. Only the owner and admins
-// may change who has access, and the owner has to be reachable.
+// Invite creates an invitation: a ticket that admits one key to a managed topic, with a role.
+//
+// It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the topic's
+// secret. The guest passes it to [Node.JoinTicket] while the owner is online. [Topic.CancelInvitation] revokes an
+// unused invitation.
+//
+// The owner's clock decides when the invitation expires. Only the owner and admins may invite, manage invitations,
+// grant, remove others or collect, and those calls fail in the same ways.
+//
+// Errors:
+//   - [ErrInvalidArgument]: the topic is not managed, the role is invalid, or expires is not between 1 s and 365 days.
+//   - [ErrRefused]: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+//     open.
+//   - [ErrNotAMember]: the owner cannot be reached.
+//   - [ErrLost]: the owner's answer did not arrive. Repeating the call is safe.
+//   - [ErrSystem]: the owner's disk is full.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) Invite(ctx context.Context, role Role, expires time.Duration) (string, error) {
 	var invitation *C.char
 	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {

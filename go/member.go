@@ -54,8 +54,19 @@ func (t *Topic) Holders(ctx context.Context, message MessageID) ([]Member, error
 	})
 }
 
-// Confirm waits until so many other members, at most 8, have a message of this node on their disks, or until the context ends. With 0, it
-// waits until one has or, if no member with a log can be reached, until a member has delivered it. [Topic.Post] returns a message's id.
+// Confirm waits until other members have a message that this node has published. [Topic.Post] gives its id.
+//
+// The argument stores counts keepers, which are other members with a log. The call returns once that many are connected
+// and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the topic may
+// have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the message, for a
+// member without a log to deliver it. Leaves confirm nothing.
+//
+// If the context ends first, the message may still arrive, and the call can be repeated. To wait for all of this node's
+// new messages, use [Node.SyncReport].
+//
+// Errors:
+//   - [ErrInvalidArgument]: stores exceeds 8, or this node has not published the message.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) Confirm(ctx context.Context, message MessageID, stores uint) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
 		author, session, number := message.Author, C.uint64_t(message.Session), C.uint64_t(message.Number)

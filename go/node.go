@@ -53,10 +53,21 @@ func (n *Node) ID() NodeID { return n.id }
 
 // Join joins a topic by its name and a secret that its members share. Both may have any bytes.
 //
-// It returns at once, and the topic looks for neighbors in the background: [Topic.Joined]. Joining a topic again with the same secret
-// returns another handle to it, with the options of the first call. Closing one handle closes them all.
+// It returns once the topic is open, and the node looks for other members in the background. Next, call [Topic.Events]
+// to receive, [Topic.Broadcast] to publish, or [Topic.Joined] to wait for a neighbor.
 //
-// The topic is private, unless the option protocol is [ProtocolV1].
+// Without the secret, nobody can find the topic or take part, unless the option protocol selects version 1. A wrong
+// secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
+// [Node.JoinTicket] avoids.
+//
+// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the
+// first call. Closing one handle closes them all.
+//
+// Errors:
+//   - [ErrInvalidArgument]: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
+//     as when another process has it (IsLogLocked of the [Error]).
+//   - [ErrSystem]: no thread can be started, or the stored access list of a managed topic is unusable.
+//   - [ErrClosed]: the node is closed.
 func (n *Node) Join(ctx context.Context, name, secret string, options ...JoinOption) (*Topic, error) {
 	return n.join(ctx, options, func(node *C.dtt_node_t, with *C.dtt_join_options_t, out **C.dtt_topic_t, err why) status {
 		return C.dtt_node_join(node, bytesOf(name), C.size_t(len(name)), bytesOf(secret), C.size_t(len(secret)), with, out, err)
@@ -65,6 +76,9 @@ func (n *Node) Join(ctx context.Context, name, secret string, options ...JoinOpt
 
 // JoinTicket joins a version 2 topic by a ticket: [NewTicket], [Topic.Ticket]. If the ticket names nodes, the topic dials them at once,
 // and also looks in the DHT.
+//
+// With an invitation, the call waits until the owner has admitted this node. It fails with [ErrRefused] if the
+// invitation is not valid or the node was removed, and with [ErrNotAMember] if the owner cannot be reached.
 func (n *Node) JoinTicket(ctx context.Context, ticket string, options ...JoinOption) (*Topic, error) {
 	return n.join(ctx, options, func(node *C.dtt_node_t, with *C.dtt_join_options_t, out **C.dtt_topic_t, err why) status {
 		return C.dtt_node_join_ticket(node, text(ticket), with, out, err)
@@ -195,11 +209,24 @@ type SyncReport struct {
 	KeeperAnswered bool
 }
 
-// SyncReport is like [Node.Sync], but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a
-// retry. Only one call reports "messages_lost".
+// SyncReport sends what is pending and fetches what is missing, on all topics, and reports the outcome.
 //
-// The error is nil whatever the outcome, which is "timed_out" at the context's deadline. A canceled context or a closed node is
-// an error.
+// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new messages
+// and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise it ends at
+// the context's deadline, or earlier if it cannot finish. A topic without another member is never complete.
+//
+// Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+// "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+// "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more.
+//
+// Members without a log can complete the call too. If you depend on a keeper, name it in [WithDeliveryKeepers], or
+// check KeeperAnswered, which says whether one has answered on every topic.
+//
+// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
+// the time limit. A canceled context is an error.
+//
+// Errors:
+//   - [ErrClosed]: the node is closed. An incomplete outcome is no error.
 func (n *Node) SyncReport(ctx context.Context) (SyncReport, error) {
 	var outcome *C.char
 	var keeperAnswered C.bool

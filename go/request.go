@@ -29,11 +29,23 @@ import (
 	"unsafe"
 )
 
-// Request asks one member of a version 2 topic, neighbor or not, and waits for the answer of its program. Nobody else can read request or
-// answer. Both have at most [Topic.MaxMessageSize] bytes.
+// Request sends a request to one member, and waits for its response. Nobody else can read either.
 //
-// A request goes out once. If the context ends first, or after [ErrLost], the other program may have got it. Other errors are
-// [ErrRefused], [ErrNotAMember], [ErrUnsupported] and [ErrMemberBusy].
+// The member answers with a handler ([Topic.OnRequest]), and need not be a neighbor. If any member with a handler will
+// do, use [Topic.RequestAny].
+//
+// A request is sent at most once. After [ErrLost], [ErrClosed] or the end of the context, the handler may have acted.
+// After [ErrNotAMember], [ErrUnsupported] or [ErrMemberBusy], it has not.
+//
+// Errors:
+//   - [ErrRefused]: the handler has refused or failed, or the request is too large for the member.
+//   - [ErrNotAMember]: the member has left, or cannot be reached.
+//   - [ErrUnsupported]: the member has no handler, or is closing the topic.
+//   - [ErrMemberBusy]: the handler has declined, or too many requests are open.
+//   - [ErrLost]: the connection or the member's topic closed before the response.
+//   - [ErrTooLarge]: the request or the response exceeds [Topic.MaxMessageSize].
+//   - [ErrInvalidArgument]: the id is invalid, or is this node's own.
+//   - [ErrClosed]: the topic is closed, or closes meanwhile.
 func (t *Topic) Request(ctx context.Context, member NodeID, request []byte) ([]byte, error) {
 	var answer *C.dtt_answer_t
 	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {

@@ -110,20 +110,43 @@ func (q *loopQueue) change(change func()) {
 	}
 }
 
-// Subscribe takes a queue of events: see [Topic.Events]. Close it when you no longer need it.
+// Subscribe creates a subscriber with its own event queue.
+//
+// It returns at once. Read the events with [Subscription.Events] or [Subscription.Next], and close the subscription
+// afterward. For a single loop, [Topic.Events] is shorter. When the topic closes, the queue ends after the events in
+// it.
+//
+// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+//
+// A subscriber that falls behind by more than [WithEventCapacity] events loses the oldest ones, and gets [Lagged]. To
+// resume after a restart, use [Topic.SubscribeAfter].
+//
+// Errors:
+//   - [ErrSystem]: no file descriptor is left.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) Subscribe() (*Subscription, error) {
 	return t.subscribe(func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
 		return C.dtt_topic_subscribe(t, out, err)
 	})
 }
 
-// SubscribeAfter takes a queue that goes on where the program stopped, on a topic with a log ([WithLogPath]). First it has every message
-// after a cursor, which is that of the last message that the program has dealt with, or 0 for all. Then it has what comes.
+// SubscribeAfter creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
 //
-// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as a
-// member still has it, and so do this node's own messages. A program that is slow misses only what the log
-// trims before it is read, which is reported. Save the cursor after each message:
-// if the program ends in between, it gets that message again.
+// It returns at once. Pass the Cursor of the last message that the program has handled, or 0 for the whole log.
+//
+// Each message comes once, and an author's messages come in order. They include this node's own, and those published
+// while it was away, if a member still holds them. [HistoryEnd] says that the node has caught up, and never comes while
+// it is alone. Messages that the log has trimmed unread are reported as [Missed] or [Lagged]. A cursor that the log
+// does not know gives [Lagged], and then the whole log.
+//
+// Save the cursor after handling each message. A program that ends in between gets that message again. To stop at the
+// end of the log, use [Topic.StoredAfter].
+//
+// Errors:
+//   - [ErrInvalidArgument]: the topic has no log ([WithLogPath]).
+//   - [ErrSystem]: no file descriptor is left.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) SubscribeAfter(cursor uint64) (*Subscription, error) {
 	return t.subscribe(func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
 		return C.dtt_topic_subscribe_after(t, C.uint64_t(cursor), out, err)

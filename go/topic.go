@@ -12,6 +12,10 @@ import (
 
 // Topic is a topic that has been joined. It stays open until it or its node is closed, or until the garbage collector has found the
 // node and all handles and subscriptions.
+//
+// Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+// payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+// calls fail with [ErrInvalidArgument]. For [Node.SyncReport], such a topic is complete when it has a neighbor.
 type Topic struct {
 	id     TopicID
 	node   *Node
@@ -94,11 +98,26 @@ func (t *Topic) waitWithLimit(ctx context.Context, call func(t *C.dtt_topic_t, l
 	return err
 }
 
-// Broadcast sends a message to all members. They receive it in order, once. What does not fit into a gossip message, they fetch from
-// this node and from each other, so keep it open for a while.
+// Broadcast publishes a message to all other members.
 //
-// It returns when the gossip layer has taken the message. If the context ends first, the message may still go out. Without a neighbor
-// nobody hears it, so call [Topic.Joined] before.
+// It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot keep
+// up. To learn that the message has arrived, publish it with [Topic.Post] instead, and call [Topic.Confirm]. If the
+// context ends first, the message may still go out.
+//
+// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+// it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
+// [WithDeliveryRecent] (3 s).
+//
+// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and after
+// [Topic.Flush] a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+//
+// Errors:
+//   - [ErrTooLarge]: the content exceeds [Topic.MaxMessageSize].
+//   - [ErrTimeout]: the message was not queued within [WithTimeoutsBroadcastTimeout] (5 s). The neighbors or the disk
+//     are too slow, or the node is suspended.
+//   - [ErrRefused]: the topic is managed, and this node may not write.
+//   - [ErrSystem]: the log cannot be written, as on a full disk. Nothing was sent.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) Broadcast(ctx context.Context, message []byte) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_broadcast(t, data(message), C.size_t(len(message)), err)

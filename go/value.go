@@ -69,12 +69,25 @@ func WithStores(stores uint) WriteOption {
 	return func(w *writing) { w.stores = C.int32_t(min(stores, math.MaxInt32)) }
 }
 
-// Set gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes of UTF-8 without NUL, + or #. Of concurrent
-// writes, the same one wins everywhere.
+// Set sets a key's retained value, which replaces the earlier one on every member.
 //
-// With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. If the context's
-// deadline comes first, IsWritten of the [Error] says whether the write has happened. The error is [ErrRefused] if the table would exceed
-// [WithValuesSize].
+// It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash of
+// the process. Without a log, the first write waits until the node has caught up with another member. With
+// [WithStores], the call also waits for keepers, as [Topic.Confirm] does. Members read the value with [Topic.Watch] or
+// [Topic.Values].
+//
+// A key has 1 to 255 bytes of UTF-8 without NUL, + or #, and a slash separates its levels. A write wins over every
+// value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if the
+// writers' clocks are right.
+//
+// Errors:
+//   - [ErrInvalidArgument]: the key is invalid, or more than 8 stores are asked for.
+//   - [ErrTooLarge]: the content exceeds 64 KiB.
+//   - [ErrTimeout]: the context's deadline has passed. IsWritten of the [Error] says whether the write has happened.
+//   - [ErrRefused]: the table would exceed [WithValuesSize], or the topic is managed and this node may not write.
+//   - [ErrUnsupported]: the first write without a log reaches only members of releases without values.
+//   - [ErrSystem]: the log cannot be written, as on a full disk.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) Set(ctx context.Context, key string, content []byte, options ...WriteOption) error {
 	return t.write(ctx, key, options, func(t *C.dtt_topic_t, stores C.int32_t, limit C.uint64_t, err why) status {
 		return C.dtt_topic_set(t, text(key), data(content), C.size_t(len(content)), stores, limit, err)
@@ -149,9 +162,20 @@ func (t *Topic) table(ctx context.Context, filter string, find func(*C.dtt_topic
 	return values, nil
 }
 
-// Watch returns the values that match a filter, for a loop. Each loop begins with those that this node has now, and goes on with each
-// change, this node's own too. A slow loop skips intermediate values of a key, and always gets the last one. It ends when the topic is
-// closed. If the context ends, the last error is that of the context.
+// Watch follows the retained values whose keys match a filter.
+//
+// In a filter, + matches one level of a key, and a final # zero or more.
+//
+// The call returns at once. Each loop yields the values that this node has now, and then each change, this node's own
+// too, until the topic closes. The loop also yields the errors, among them that of an ended context.
+//
+// IsReplayed tells present values from changes. Deleted marks a deletion. A slow reader skips intermediate values of a
+// key, and always gets the latest. To wait until the node has the other members' values, use [Topic.Values].
+//
+// Errors:
+//   - [ErrInvalidArgument]: the filter is invalid, or [WithValuesKeys] excludes every key that it could match.
+//   - [ErrRefused]: this node was removed from the managed topic.
+//   - [ErrClosed]: the topic is closed.
 func (t *Topic) Watch(ctx context.Context, filter string) iter.Seq2[Value, error] {
 	return func(yield func(Value, error) bool) {
 		if err := t.follow(ctx, filter, func(value Value) bool { return yield(value, nil) }); err != nil {

@@ -1134,11 +1134,28 @@ private:
 class topic {
 public:
     explicit topic(dtt_topic_t *owned) noexcept : handle_(owned) {}
+
+    // Creates a subscriber with its own event queue.
+    //
+    // It returns at once. Read the events with events::next or events::on_event. When the topic closes, the queue ends
+    // after the events in it.
+    //
+    // To resume after a restart, use topic::subscribe_after. See dtt_topic_subscribe for the details.
     events subscribe() const { return events(detail::make<dtt_events_t>(dtt_topic_subscribe, handle_.get())); }
-    // Goes on where the program stopped: see dtt_topic_subscribe_after.
+
+    // Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
+    //
+    // It returns at once. Pass the cursor of the last message that the program has handled, or 0 for the whole log.
+    //
+    // Save the cursor after handling each message. A program that ends in between gets that message again. To stop at
+    // the end of the log, use topic::stored_after. See dtt_topic_subscribe_after for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_INVALID_ARGUMENT: the topic has no log (`log.path`).
     events subscribe_after(std::uint64_t cursor) const {
         return events(detail::make<dtt_events_t>(dtt_topic_subscribe_after, handle_.get(), cursor));
     }
+
     // What the log has now after a cursor, and then the queue ends: see dtt_topic_stored_after.
     events stored_after(std::uint64_t cursor = 0) const {
         return events(detail::make<dtt_events_t>(dtt_topic_stored_after, handle_.get(), cursor));
@@ -1175,9 +1192,26 @@ public:
         detail::call(dtt_topic_post, handle_.get(), data.data(), data.size(), out.author.data(), &out.session, &out.number);
         return out;
     }
+
+    // Publishes a message to all other members.
+    //
+    // It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+    // keep up. To learn that the message has arrived, publish it with topic::post instead, and call topic::confirm.
+    //
+    // It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+    // holds it. See dtt_topic_broadcast for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_TOO_LARGE: the content exceeds topic::max_message_size.
+    // - DTT_TIMEOUT: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk
+    //   are too slow, or the node is suspended.
+    // - DTT_REFUSED: the topic is managed, and this node may not write.
+    // - DTT_SYSTEM: the log cannot be written, as on a full disk. Nothing was sent.
+    // - DTT_CLOSED: the topic is closed.
     void broadcast(bytes_view data) const {
         detail::call(dtt_topic_broadcast, handle_.get(), data.data(), data.size());
     }
+
     void broadcast_neighbors(bytes_view data) const {
         detail::call(dtt_topic_broadcast_neighbors, handle_.get(), data.data(), data.size());
     }
@@ -1207,8 +1241,25 @@ public:
             if (all) return found;
         }
     }
-    // Asks one member, neighbor or not, and waits for the answer of its program. A call that fails throws, and the status says why:
-    // see dtt_topic_request.
+
+    // Sends a request to one member, and waits for its response. Nobody else can read either.
+    //
+    // The member answers with a handler (topic::on_request), and need not be a neighbor. If any member with a handler
+    // will do, use topic::request_any.
+    //
+    // A request is sent at most once. After DTT_TIMEOUT, DTT_LOST or DTT_CLOSED, the handler may have acted. After
+    // DTT_NOT_A_MEMBER, DTT_UNSUPPORTED or DTT_MEMBER_BUSY, it has not. See dtt_topic_request for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_REFUSED: the handler has refused or failed, or the request is too large for the member.
+    // - DTT_NOT_A_MEMBER: the member has left, or cannot be reached.
+    // - DTT_UNSUPPORTED: the member has no handler, or is closing the topic.
+    // - DTT_MEMBER_BUSY: the handler has declined, or too many requests are open.
+    // - DTT_LOST: the connection or the member's topic closed before the response.
+    // - DTT_TIMEOUT: no response came within `limit`.
+    // - DTT_TOO_LARGE: the request or the response exceeds topic::max_message_size.
+    // - DTT_INVALID_ARGUMENT: the id is invalid, or is this node's own.
+    // - DTT_CLOSED: the topic is closed, or closes meanwhile.
     std::vector<std::uint8_t> request(const dtt::id &member, bytes_view data, duration limit = std::chrono::seconds(30)) const {
         const detail::handle<dtt_answer_t, dtt_answer_free> answer(detail::make<dtt_answer_t>(
             dtt_topic_request, handle_.get(), member.data(), member.size(), data.data(), data.size(), detail::ms(limit)));
@@ -1216,6 +1267,7 @@ public:
         const std::uint8_t *bytes = dtt_answer_data(answer.get(), &size);
         return {bytes, bytes + size};
     }
+
     // Asks any other member that has a handler and is not busy: see dtt_topic_request_any.
     member_response request_any(bytes_view data, duration limit = std::chrono::seconds(30), const request_any_options &options = {}) const {
         const char *nick = options.nick ? detail::c_text("nick", *options.nick) : nullptr;
@@ -1244,16 +1296,45 @@ public:
     }
     // Who comes, changes and goes, beginning with those who are there: see dtt_topic_member_changes.
     events member_changes() const { return events(detail::make<dtt_events_t>(dtt_topic_member_changes, handle_.get())); }
-    // Waits until so many other members have stored a message of this node, or throws TIMEOUT: see dtt_topic_confirm.
+
+    // Waits until other members have a message that this node has published. topic::post gives its id.
+    //
+    // The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
+    // connected and have stored the message. If the topic may have no keeper, pass 0: the call then waits for one
+    // keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it.
+    //
+    // To wait for all of this node's new messages, use node::sync_report. See dtt_topic_confirm for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_TIMEOUT: too few confirmations came within `limit`. The message may still arrive, and the call can be
+    //   repeated.
+    // - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
+    // - DTT_CLOSED: the topic is closed.
     void confirm(const message_id &message, std::size_t stores = 1, duration limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_confirm, handle_.get(), message.author.data(), message.author.size(), message.session, message.number,
                      stores, detail::ms(limit));
     }
-    // Gives a key a new value on every member. With stores, it also waits for so many keepers: see dtt_topic_set.
+
+    // Sets a key's retained value, which replaces the earlier one on every member.
+    //
+    // It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash
+    // of the process. Without a log, the first write waits until the node has caught up with another member. With
+    // `stores`, the call also waits for keepers, as topic::confirm does. Members read the value with topic::watch or
+    // topic::values. See dtt_topic_set for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_INVALID_ARGUMENT: the key is invalid, or `stores` exceeds 8.
+    // - DTT_TOO_LARGE: the content exceeds 64 KiB.
+    // - DTT_TIMEOUT: `limit` has passed. error::is_written says whether the write has happened.
+    // - DTT_REFUSED: the table would exceed `values.size`, or the topic is managed and this node may not write.
+    // - DTT_UNSUPPORTED: the first write without a log reaches only members of releases without values.
+    // - DTT_SYSTEM: the log cannot be written, as on a full disk.
+    // - DTT_CLOSED: the topic is closed.
     void set(const std::string &key, bytes_view data, std::optional<std::size_t> stores = std::nullopt,
              duration limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_set, handle_.get(), detail::c_text("key", key), data.data(), data.size(), detail::stores(stores), detail::ms(limit));
     }
+
     // Deletes a key's value on every member: see dtt_topic_delete.
     void erase(const std::string &key, std::optional<std::size_t> stores = std::nullopt, duration limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_delete, handle_.get(), detail::c_text("key", key), detail::stores(stores), detail::ms(limit));
@@ -1272,13 +1353,44 @@ public:
     std::map<std::string, value> local_values(const std::string &filter = "#") const {
         return table(detail::make<dtt_values_t>(dtt_topic_local_values, handle_.get(), detail::c_text("filter", filter)));
     }
+
+    // Follows the retained values whose keys match a filter.
+    //
+    // In a filter, `+` matches one level of a key, and a final `#` zero or more.
+    //
+    // The call returns at once. value_watch::next yields the values that this node has now, and then each change, this
+    // node's own too, until the topic closes.
+    //
+    // A slow reader skips intermediate values of a key, and always gets the latest. To wait until the node has the
+    // other members' values, use topic::values. See dtt_topic_watch for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_INVALID_ARGUMENT: the filter is invalid, or `values.keys` excludes every key that it could match.
+    // - DTT_REFUSED: this node was removed from the managed topic.
+    // - DTT_CLOSED: the topic is closed.
     value_watch watch(const std::string &filter = "#") const {
         return value_watch(detail::make<dtt_watch_t>(dtt_topic_watch, handle_.get(), detail::c_text("filter", filter)));
     }
-    // A ticket that admits one key to a managed topic: see dtt_topic_invite.
+
+    // Creates an invitation: a ticket that admits one key to a managed topic, with a role.
+    //
+    // It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the
+    // topic's secret. The guest passes it to node::join while the owner is online. topic::cancel_invitation revokes an
+    // unused invitation. See dtt_topic_invite for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_INVALID_ARGUMENT: the topic is not managed, the role is invalid, or `expires` is not between 1 s and 365
+    //   days.
+    // - DTT_REFUSED: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+    //   open.
+    // - DTT_NOT_A_MEMBER: the owner cannot be reached.
+    // - DTT_LOST: the owner's answer did not arrive. Repeating the call is safe.
+    // - DTT_SYSTEM: the owner's disk is full.
+    // - DTT_CLOSED: the topic is closed.
     dtt::ticket invite(access_role role, duration expires = std::chrono::hours(24)) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite, handle_.get(), static_cast<std::int32_t>(role), detail::ms(expires))));
     }
+
     // The same, and the guest gets a name of at most 64 bytes.
     dtt::ticket invite_named(access_role role, const std::string &name, duration expires = std::chrono::hours(24)) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite_named, handle_.get(), static_cast<std::int32_t>(role),
@@ -1432,6 +1544,20 @@ class node {
 public:
     node() : handle_(detail::make<dtt_node_t>(dtt_node_spawn, static_cast<const dtt_config_t *>(nullptr))) {}
     explicit node(const config &options) : handle_(detail::make<dtt_node_t>(dtt_node_spawn, options.get())) {}
+
+    // Joins a topic by its name and a secret that its members share.
+    //
+    // It returns once the topic is open, and the node looks for other members in the background. With a timeout in the
+    // options, it also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's
+    // first member. Next, call topic::subscribe to receive, topic::broadcast to publish, or topic::joined to wait for a
+    // neighbor. See dtt_node_join for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_INVALID_ARGUMENT: an option is invalid, the topic is open with another rotation, or the log cannot be
+    //   opened, as when another process has it (error::is_log_locked).
+    // - DTT_TIMEOUT: no neighbor came within the timeout.
+    // - DTT_SYSTEM: no thread can be started, or the stored access list of a managed topic is unusable.
+    // - DTT_CLOSED: the node is closed.
     topic join(bytes_view name, bytes_view secret) const { return open(name, secret, nullptr); }
     topic join(bytes_view name, bytes_view secret, const join_options &options) const {
         return open(name, secret, options.get());
@@ -1478,13 +1604,25 @@ public:
         if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);
         return status == DTT_OK;
     }
-    /// Like sync(), but says why it ended. See dtt_node_sync_report.
+
+    // Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+    //
+    // It returns with the outcome "complete" once the node has caught up with the reachable members, and its new
+    // messages and values are confirmed. Otherwise it ends after `limit`, or earlier if it cannot finish. A topic
+    // without another member is never complete.
+    //
+    // Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+    // "messages_lost", and the next can be complete without those messages. See dtt_node_sync_report for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_CLOSED: the node is closed. An incomplete outcome is no error.
     dtt::sync_report sync_report(duration limit) const {
         char *outcome = nullptr;
         bool keeper_answered = false;
         detail::call(dtt_node_sync_report, handle_.get(), detail::ms(limit), &outcome, &keeper_answered);
         return {detail::text(outcome), keeper_answered};
     }
+
     void resume() const { detail::call(dtt_node_resume, handle_.get()); }
     bool is_paused() const noexcept { return dtt_node_is_paused(handle_.get()); }
     bool is_suspended() const noexcept { return dtt_node_is_suspended(handle_.get()); }

@@ -103,12 +103,28 @@ export class Node {
   }
 
   /**
-   * Joins a topic. `name` and `secret` are texts or bytes, and all members use the same. Without them, nobody can find the topic or take
-   * part in it, unless the option `protocol` is `v1`. A ticket takes the place of both. An object with an `id` in place of the name joins a
-   * topic of protocol version 1, whatever that option says.
+   * Joins a topic by its name and a secret that its members share, or by a ticket. Name and secret are texts or bytes.
    *
-   * Joining again with the same secret and rotation returns another handle of the same topic, with the options of the first call. Closing
-   * one handle closes them all.
+   * It resolves once the topic is open, and the node looks for other members in the background. With a `timeout`, it
+   * also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's first member.
+   * Next, call `Topic.events` to receive, `Topic.broadcast` to publish, or `Topic.joined` to wait for a neighbor.
+   *
+   * Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A wrong
+   * secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
+   * joining by a ticket avoids. An object with an `id` in place of the name joins a topic of protocol version 1,
+   * whatever the option says.
+   *
+   * Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the
+   * first call. Closing one handle closes them all.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: an option is invalid, the topic is open with another rotation, or the log cannot be
+   *   opened, as when another process has it (`logLocked`).
+   * - `DTT_TIMEOUT`: no neighbor came within the timeout.
+   * - `DTT_REFUSED`: the invitation is not valid, or this node was removed from the managed topic.
+   * - `DTT_NOT_A_MEMBER`: the owner cannot be reached to redeem the invitation.
+   * - `DTT_SYSTEM`: no thread can be started, or the stored access list of a managed topic is unusable.
+   * - `DTT_CLOSED`: the node is closed.
    */
   join(ticket: Ticket, options?: JoinOptions): Promise<Topic>;
   join(name: Bytes | { id: string }, options: JoinOptions & { secret: Bytes }): Promise<Topic>;
@@ -173,8 +189,25 @@ export class Node {
   }
 
   /**
-   * Like `sync`, but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a retry. Only one
-   * call reports "messages_lost".
+   * Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+   *
+   * It resolves with the outcome "complete" once the node has caught up with the reachable members, and its new
+   * messages and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise
+   * it ends after `timeout` milliseconds, or earlier if it cannot finish. A topic without another member is never
+   * complete.
+   *
+   * Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+   * "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+   * "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more.
+   *
+   * Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or check
+   * `keeperAnswered`, which says whether one has answered on every topic.
+   *
+   * A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds
+   * to the time limit.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_CLOSED`: the node is closed. An incomplete outcome is no error.
    */
   syncReport(options: Waiting & { timeout: number }): Promise<SyncReport> {
     return call(() => this.#native.syncReport(options.timeout), options?.signal);

@@ -53,6 +53,11 @@ function id(member: string | { id: string } | undefined): string {
 /**
  * A topic that has been joined: see `Node.join`. `for await (const event of topic)` reads the one queue of this object, however often it
  * begins. `events` makes further independent ones.
+ *
+ * Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+ * payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+ * calls fail with `DTT_INVALID_ARGUMENT`. `broadcast` resolves to `undefined`. For `Node.syncReport`, such a topic is
+ * complete when it has a neighbor.
  */
 export class Topic implements AsyncIterable<Event> {
   readonly #native: Native;
@@ -104,10 +109,25 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * A ticket that admits one key to a managed topic, for 1 s to 365 days. The guest gets the `name`, which has at most 64 bytes and no
-   * control characters: see `AccessList.names`.
+   * Creates an invitation: a ticket that admits one key to a managed topic, with a role.
    *
-   * This call and the others that invite, grant, remove or collect are for the owner, and for admins that can reach it.
+   * It resolves once the owner has stored the invitation. Send it to the guest privately, since it contains the topic's
+   * secret. The guest passes it to `Node.join` while the owner is online. `cancelInvitation` revokes an unused
+   * invitation. `expires` is in milliseconds, one day by default.
+   *
+   * The owner's clock decides when the invitation expires. The guest gets the `name` in the access list: at most 64
+   * bytes of UTF-8, without control characters. Only the owner and admins may invite, manage invitations, grant, remove
+   * others or collect, and those calls fail in the same ways.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: the topic is not managed, the role or the name is invalid, or `expires` is not between
+   *   1 s and 365 days.
+   * - `DTT_REFUSED`: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+   *   open.
+   * - `DTT_NOT_A_MEMBER`: the owner cannot be reached.
+   * - `DTT_LOST`: the owner's answer did not arrive. Repeating the call is safe.
+   * - `DTT_SYSTEM`: the owner's disk is full.
+   * - `DTT_CLOSED`: the topic is closed.
    */
   async invite(role: Role, options?: Waiting & { expires?: number; name?: string }): Promise<Ticket> {
     const name = optionalText('name', options?.name);
@@ -174,12 +194,26 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * An independent subscriber. The first subscriber of a topic gets all events since joining. Each further one begins with the present
-   * state and neighbors.
+   * Creates a subscriber with its own event queue.
    *
-   * With `after`, a topic with a log goes on where the program stopped: it gives every message after this `cursor`, and then what comes.
-   * `null` stands for all of the log. Each message comes once, those of an author in their order, and also this node's own messages. A slow
-   * reader misses only what the log trims before it is read, which is reported.
+   * It returns at once. Iterate the result with `for await`. When the topic closes, the iteration ends after the queued
+   * events.
+   *
+   * The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+   * further one begins with the present state and neighbors. This node's own broadcasts do not come back. A subscriber
+   * that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`.
+   *
+   * With `after`, the subscriber reads the topic's log instead, and then follows new messages. Pass the `cursor` of the
+   * last message that the program has handled, or `null` for the whole log. Save the cursor after handling each
+   * message. A program that ends in between gets that message again. To stop at the end of the log, use `storedAfter`.
+   *
+   * Each message comes once, and an author's messages come in order. They include this node's own, and those published
+   * while it was away, if a member still holds them. `historyEnd` says that the node has caught up, and never comes
+   * while it is alone. Messages that the log has trimmed unread are reported as `missed` or `lagged`. A cursor that the
+   * log does not know gives `lagged`, and then the whole log.
+   *
+   * It throws a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: `after` is no cursor, or is given although the topic has no log.
    */
   events(options?: Waiting & { after?: string | null }): Events {
     return new Events(
@@ -243,10 +277,26 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Sends a message to the whole swarm: up to `maxMessageSize` bytes, or a text. The result is its id.
+   * Publishes a message to all other members. The result is its id.
    *
-   * Members receive an author's messages in order, each once. That is the order of the calls, also if they are awaited together. On a
-   * topic of protocol version 1 there is none of that, and no id.
+   * It resolves once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+   * keep up. To learn that the message has arrived, pass the id to `confirm`.
+   *
+   * It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+   * it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
+   * `delivery.recent` (3 s).
+   *
+   * Subscribers get an author's messages once and in order. That is the order of the calls, also if they are awaited
+   * together. A stored message survives a crash of the process, and after `flush` a loss of power. Members download a
+   * content above 128 KiB, so confirm it before closing the topic.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_TOO_LARGE`: the content exceeds `maxMessageSize`.
+   * - `DTT_TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
+   *   too slow, or the node is suspended.
+   * - `DTT_REFUSED`: the topic is managed, and this node may not write.
+   * - `DTT_SYSTEM`: the log cannot be written, as on a full disk. Nothing was sent.
+   * - `DTT_CLOSED`: the topic is closed.
    */
   broadcast(content: Bytes, options?: Waiting): Promise<MessageId | undefined> {
     return send(() => this.#native.broadcast(wellFormed('content', content)), options?.signal);
@@ -265,11 +315,27 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Asks one member, neighbor or not, and returns what its program answers (see `onRequest`). Nobody else can read either.
-   * `timeout` is in milliseconds, 30,000 by default. A request goes out once: after `DTT_TIMEOUT` or `DTT_LOST`, the other program may
-   * have acted on it.
+   * Sends a request to one member, and waits for its response. Nobody else can read either.
    *
-   * To ask the author of a message in strict TypeScript, check `event.author` first: it is `undefined` with protocol version 1.
+   * The member answers with a handler (`onRequest`), and need not be a neighbor. If any member with a handler will do,
+   * use `requestAny`. `timeout` is in milliseconds, 30,000 by default.
+   *
+   * A request is sent at most once. After `DTT_TIMEOUT`, `DTT_LOST` or `DTT_CLOSED`, the handler may have acted. After
+   * `DTT_NOT_A_MEMBER`, `DTT_UNSUPPORTED` or `DTT_BUSY`, it has not.
+   *
+   * To ask the author of a message in strict TypeScript, check `event.author` first: it is `undefined` with protocol
+   * version 1.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_REFUSED`: the handler has refused or failed, or the request is too large for the member.
+   * - `DTT_NOT_A_MEMBER`: the member has left, or cannot be reached.
+   * - `DTT_UNSUPPORTED`: the member has no handler, or is closing the topic.
+   * - `DTT_BUSY`: the handler has declined, or too many requests are open.
+   * - `DTT_LOST`: the connection or the member's topic closed before the response.
+   * - `DTT_TIMEOUT`: no response came within `timeout`.
+   * - `DTT_TOO_LARGE`: the request or the response exceeds `maxMessageSize`.
+   * - `DTT_INVALID_ARGUMENT`: the id is invalid, or is this node's own.
+   * - `DTT_CLOSED`: the topic is closed, or closes meanwhile.
    */
   request(member: string | Member, content: Bytes, options?: Waiting & { timeout?: number }): Promise<Buffer> {
     return call(() => this.#native.request(id(member), wellFormed('content', content), options?.timeout ?? 30_000), options?.signal);
@@ -326,9 +392,21 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
-   * member with a log can be reached, until a member has delivered it. The default is 1. It rejects with `DTT_TIMEOUT` after `timeout`
-   * milliseconds, 30,000 by default.
+   * Waits until other members have a message that this node has published. `post` gives its id.
+   *
+   * The argument `stores`, 1 by default, counts keepers, which are other members with a log. The call resolves once
+   * that many are connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is
+   * connected. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper
+   * would accept the message, for a member without a log to deliver it. Leaves confirm nothing.
+   *
+   * `timeout` is in milliseconds, 30,000 by default. To wait for all of this node's new messages, use
+   * `Node.syncReport`.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_TIMEOUT`: too few confirmations came within `timeout`. The message may still arrive, and the call can be
+   *   repeated.
+   * - `DTT_INVALID_ARGUMENT`: `stores` exceeds 8, or this node has not published the message.
+   * - `DTT_CLOSED`: the topic is closed.
    */
   async confirm(message: Partial<MessageId> | undefined, options?: Waiting & { stores?: number; timeout?: number }): Promise<void> {
     const complete = messageId(message ?? {});
@@ -336,11 +414,24 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Gives a key a new value on every member: at most 64 KiB, or a text. A key has 1 to 255 bytes in UTF-8 without NUL, `+` or `#`, and `/`
-   * separates its levels. Of concurrent writes on several members, the same one wins everywhere.
+   * Sets a key's retained value, which replaces the earlier one on every member.
    *
-   * With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. It rejects with
-   * `DTT_REFUSED` if the table would exceed `values.size`.
+   * It resolves once the write is in this node's table. With a log, that works offline, and the write survives a crash
+   * of the process. Without a log, the first write waits until the node has caught up with another member. With
+   * `stores`, the call also waits for keepers, as `confirm` does. Members read the value with `watch` or `values`.
+   *
+   * A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
+   * every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if
+   * the writers' clocks are right.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: the key is invalid, or `stores` exceeds 8.
+   * - `DTT_TOO_LARGE`: the content exceeds 64 KiB.
+   * - `DTT_TIMEOUT`: `timeout` has passed. The error's `written` says whether the write has happened.
+   * - `DTT_REFUSED`: the table would exceed `values.size`, or the topic is managed and this node may not write.
+   * - `DTT_UNSUPPORTED`: the first write without a log reaches only members of releases without values.
+   * - `DTT_SYSTEM`: the log cannot be written, as on a full disk.
+   * - `DTT_CLOSED`: the topic is closed.
    */
   set(key: string, content: Bytes, options?: Writing): Promise<void> {
     const begin = () => this.#native.set(text('key', key), wellFormed('content', content), options?.stores, options?.timeout ?? 30_000);
@@ -374,9 +465,20 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * The values that match a filter: first those that this node has now, and then each change, this node's own too. A deleted key has no
-   * `content`. It never lags: a slow reader skips intermediate values of a key, and always gets the last one. `replayed` tells the present
-   * values from the changes.
+   * Follows the retained values whose keys match a filter.
+   *
+   * In a filter, `+` matches one level of a key, and a final `#` zero or more.
+   *
+   * The call returns at once. Iterating the result yields the values that this node has now, and then each change, this
+   * node's own too, until the topic closes.
+   *
+   * `replayed` tells present values from changes. A deleted key has no content. A slow reader skips intermediate values
+   * of a key, and always gets the latest. To wait until the node has the other members' values, use `values`.
+   *
+   * It throws a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: the filter is invalid, or `values.keys` excludes every key that it could match.
+   * - `DTT_REFUSED`: this node was removed from the managed topic.
+   * - `DTT_CLOSED`: the topic is closed.
    */
   watch(filter = '#', options?: Waiting): Events<Value> {
     return new Events(

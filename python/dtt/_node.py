@@ -220,19 +220,41 @@ class Node(BaseNode):
         secret: str | Bytes | None = None,
         **options: Unpack[JoinOptions],
     ) -> Joining:
-        """Joins a topic: ``await node.join(...)`` returns it, ``async with node.join(...) as topic`` also closes it.
+        """Joins a topic by its name and a secret that its members share, or by a :class:`Ticket`.
 
-        ``name`` and ``secret`` are any bytes, or texts. All members use the same. A :class:`Ticket` takes the place
-        of both. Without them, nobody can find the topic or take part in it, unless the option ``protocol`` is
-        ``"v1"``. A :class:`TopicId` in place of the name joins a topic of protocol version 1, whatever that option
-        says.
+        ``await node.join(...)`` returns the topic, and ``async with node.join(...) as topic`` also closes it. Name and
+        secret are texts or bytes, and ``options`` are those of :class:`JoinOptions`. It starts the node if need be.
 
-        ``options`` are those of :class:`JoinOptions`: ``timeout``, ``history``, ``log``, ``keep``, ``config``, ``options``,
-        ``rotation``, ``nick``, ``status``, ``on_request`` and ``cancel_abandoned``. Without a ``timeout`` it returns at once
-        and goes on looking in the background (see :meth:`Topic.joined`).
+        It returns once the topic is open, and the node looks for other members in the background. With a ``timeout``,
+        it also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's first
+        member. Next, call :meth:`Topic.events` to receive, :meth:`Topic.broadcast` to publish, or :meth:`Topic.joined`
+        to wait for a neighbor.
 
-        Joining again with the same secret and rotation returns another handle of the same topic, with the options of
+        Without the secret, nobody can find the topic or take part, unless the option ``protocol`` selects version 1. A
+        wrong secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds,
+        which joining by a ticket avoids. A :class:`TopicId` in place of the name joins a topic of protocol version 1,
+        whatever the option says.
+
+        Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
         the first call. Closing one handle closes them all.
+
+        Raises:
+
+        - InvalidArgumentError: an option is invalid, the topic is open with another rotation, or the log cannot be
+          opened, as when another process has it (LogLockedError).
+        - TimeoutError: no neighbor came within the timeout.
+        - RefusedError: the invitation is not valid, or this node was removed from the managed topic.
+        - NotAMemberError: the owner cannot be reached to redeem the invitation.
+        - StorageError: the disk is full, or the stored access list is unusable.
+        - ClosedError: the node is closed.
+
+        Example, with the two nodes ``ada`` and ``bob``:
+
+        .. code-block:: python
+
+            async with ada.join("home", secret="our secret") as hers, bob.join(hers.ticket()):
+                await hers.joined()
+                print(bob.id in hers.neighbors)  # prints: True
         """
         arguments = Arguments(self._config.topics, name, secret, options)
 
@@ -288,8 +310,41 @@ class Node(BaseNode):
         return (await self.sync_report(timeout)).outcome == "complete"
 
     async def sync_report(self, timeout: Duration) -> SyncReport:
-        """Like :meth:`sync`, but says why it ended. The outcomes ``"timed_out"``, ``"interrupted"`` and
-        ``"keeper_lost"`` are worth a retry. Only one call reports ``"messages_lost"``."""
+        """Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+
+        It returns with the outcome ``"complete"`` once the node has caught up with the reachable members, and its new
+        messages and values are confirmed. That covers the broadcasts and writes that were begun before the call.
+        Otherwise it ends after ``timeout``, or earlier if it cannot finish. A topic without another member is never
+        complete.
+
+        Call it again after ``"timed_out"``, ``"interrupted"`` or ``"keeper_lost"``. Do not repeat it blindly: only one
+        call reports ``"messages_lost"``, and the next can be complete without those messages. The other outcomes are
+        ``"table_full"``, ``"values_unconfirmed"``, ``"topic_closed"`` and ``"log_failed"``, and later versions may add
+        more.
+
+        Members without a log can complete the call too. If you depend on a keeper, name it in ``delivery.keepers``, or
+        check :attr:`SyncReport.keeper_answered`, which says whether one has answered on every topic.
+
+        A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which
+        adds to the time limit.
+
+        Raises:
+
+        - ClosedError: the node is closed. An incomplete outcome is no error.
+
+        Example, with the two nodes ``ada`` and ``bob``:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret", log="bob.log")
+            await hers.broadcast("door open")
+
+            report = await ada.sync_report(30)
+            while report.outcome in ("timed_out", "interrupted", "keeper_lost"):
+                report = await ada.sync_report(30)
+            print(report.outcome, report.keeper_answered)  # prints: complete True
+        """
         return SyncReport(*await _wait.result(self._running().sync_report(seconds("timeout", timeout))))
 
     async def resume(self) -> None:

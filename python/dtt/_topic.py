@@ -115,19 +115,66 @@ class BaseTopic:
         return _stats.topic_stats(self._native.stats())
 
     def events(self, timeout: Duration | None = None, *, after: int | EllipsisType | None = ...) -> Events:
-        """Returns an independent subscriber. Iterate it with ``for`` (which blocks this thread) or ``async for``.
+        """Creates a subscriber with its own event queue.
 
-        The first subscriber of a topic gets all events since joining. Each further one begins with the present state
-        and neighbors. ``timeout`` is the longest wait for one event, in seconds or as a timedelta. After that the
-        iteration raises :class:`TimeoutError`. None means no limit. Raises ClosedError if the topic is closed.
+        It returns at once. Iterate the result with ``async for``, or with ``for``, which blocks this thread. When the
+        topic closes, the iteration ends after the queued events. ``timeout`` limits each wait, in seconds or as a
+        timedelta. After it, the iteration raises TimeoutError.
 
-        With ``after``, a topic with a log goes on where the program stopped: it gives every message after this
-        :attr:`Received.cursor`, and then what comes. None stands for all of the log. Each message comes once, those of an
-        author in their order. What was said while this node was away comes too, and so do this node's own messages. A slow
-        reader misses only what the log trims before it is read, and then gets :class:`Missed` or :class:`Lagged`.
-        If the program ends between dealing with a message and saving its cursor, it gets that
-        message again. :class:`HistoryEnd` comes when everything has come that was said before this node joined. Without a
-        log (``log`` of :class:`JoinOptions`), it raises InvalidArgumentError.
+        The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+        further one begins with the present state and neighbors. This node's own broadcasts do not come back. A
+        subscriber that falls behind by more than ``event_capacity`` events loses the oldest ones, and gets
+        :class:`Lagged`.
+
+        With ``after``, the subscriber reads the topic's log instead, and then follows new messages. Pass the
+        :attr:`Received.cursor` of the last message that the program has handled, or None for the whole log. Save the
+        cursor after handling each message. A program that ends in between gets that message again. To stop at the end
+        of the log, use :meth:`stored_after`.
+
+        Each message comes once, and an author's messages come in order. They include this node's own, and those
+        published while it was away, if a member still holds them. :class:`HistoryEnd` says that the node has caught up,
+        and never comes while it is alone. Messages that the log has trimmed unread are reported as :class:`Missed` or
+        :class:`Lagged`. A cursor that the log does not know gives :class:`Lagged`, and then the whole log.
+
+        Raises:
+
+        - InvalidArgumentError: ``after`` is given, and the topic has no log.
+        - ClosedError: the topic is closed, and ``after`` is not given.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret")
+            await hers.broadcast("door open")
+
+            async for event in his.events():
+                match event:
+                    case dtt.Received(content=content):
+                        print(content.decode())  # prints: door open
+                        break
+                    case dtt.Missed() | dtt.Lagged():
+                        print("messages may be missing")
+
+        Example with a cursor, in which each run handles one message:
+
+        .. code-block:: python
+
+            async with ada.join("home", secret="our secret", log="ada.log") as topic:
+                await topic.broadcast("door open")
+                await topic.broadcast("door closed")
+
+            saved = None
+            handled = []
+            for run in range(2):
+                async with ada.join("home", secret="our secret", log="ada.log") as topic:
+                    async for event in topic.events(after=saved):
+                        if isinstance(event, dtt.Received):
+                            handled.append(event.content.decode())
+                            saved = event.cursor
+                            break
+            print(handled)  # prints: ['door open', 'door closed']
         """
         if timeout is not None:
             seconds("timeout", timeout)
@@ -160,8 +207,38 @@ class BaseTopic:
         return self._native.value(key)
 
     def watch(self, filter: str = "#", timeout: Duration | None = None) -> Watch:
-        """The values that match a filter, for ``for`` or ``async for``: first those that this node has now, and then each
-        change, this node's own too. The content of a deleted key is None. ``timeout`` is as for :meth:`events`."""
+        """Follows the retained values whose keys match a filter.
+
+        In a filter, ``+`` matches one level of a key, and a final ``#`` zero or more.
+
+        The call returns at once. Iterating the result, with ``async for`` or ``for``, yields the values that this node
+        has now, and then each change, this node's own too, until the topic closes. ``timeout`` limits each wait, in
+        seconds or as a timedelta. After it, the iteration raises TimeoutError.
+
+        :attr:`Value.replayed` tells present values from changes. The content of a deleted key is None. A slow reader
+        skips intermediate values of a key, and always gets the latest. To wait until the node has the other members'
+        values, use :meth:`values`.
+
+        Raises:
+
+        - InvalidArgumentError: the filter is invalid, or ``values.keys`` excludes every key that it could match.
+        - RefusedError: this node was removed from the managed topic.
+        - ClosedError: the topic is closed.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret")
+            await hers.joined()
+            await hers.set("lights/hall", "on")
+            await hers.set("doors/front", "open")
+
+            async for value in his.watch("doors/+"):
+                print(value.key, value.content)  # prints: doors/front b'open'
+                break
+        """
         if timeout is not None:
             seconds("timeout", timeout)
         return Watch(self._native.watch(filter), timeout, (self._node, self._rotation))
@@ -172,12 +249,35 @@ class BaseTopic:
         return self._native.cursor_before(count)
 
     def subscribe(self, callback: Callable[[Event], object]) -> Subscription:
-        """Calls ``callback(event)`` for every event, as an independent subscriber, until the subscription is closed.
+        """Calls ``callback(event)`` for every event, as a subscriber like that of :meth:`events`.
 
-        If a loop runs, it makes the calls, and their exceptions go to the loop's exception handler. Otherwise a
-        daemon thread makes the calls, and their exceptions go to ``threading.excepthook``. The next call follows in
-        both cases. Only SystemExit and KeyboardInterrupt close the subscription: they leave the loop, or appear in
-        the log if a thread makes the calls. ``callback`` may call anything of dtt, also ``close``.
+        It returns at once. Call :meth:`Subscription.close` to end the calls.
+
+        If a loop runs, it makes the calls, and their exceptions go to the loop's exception handler. Otherwise a daemon
+        thread makes the calls, and their exceptions go to ``threading.excepthook``. The next call follows in both
+        cases. Only SystemExit and KeyboardInterrupt close the subscription: they leave the loop, or appear in the log
+        if a thread makes the calls. ``callback`` may call anything of dtt, also ``close``.
+
+        Raises:
+
+        - ClosedError: the topic is closed.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret")
+            inbox = asyncio.Queue()
+
+            def on_event(event):
+                if isinstance(event, dtt.Received):
+                    inbox.put_nowait(event.content.decode())
+
+            subscription = his.subscribe(on_event)
+            await hers.broadcast("door open")
+            print(await inbox.get())  # prints: door open
+            subscription.close()
         """
         subscription = Subscription(self._subscribed(), callback, self._rotation)
         self._node._subscriptions.add(subscription)
@@ -218,18 +318,52 @@ class Topic(BaseTopic):
 
     ``async for event in topic`` reads the one queue of this handle, however often it begins. :meth:`events` returns
     further independent ones. Leaving an ``async with`` block closes the topic.
+
+    Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+    payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+    calls fail with InvalidArgumentError. :meth:`broadcast` returns None. For :meth:`Node.sync_report`, such a topic is
+    complete when it has a neighbor.
+
+    In the examples, ``ada`` and ``bob`` are two running nodes.
     """
 
     __slots__ = ()
 
     async def broadcast(self, content: Content) -> MessageId | None:
-        """Sends a message to the whole swarm: up to :attr:`max_message_size` bytes, or a text. Returns its id.
+        """Publishes a message to all other members. The result is its id.
 
-        Members receive an author's messages in order, each once. If gossip loses a message, or cannot carry it, they
-        fetch it from each other. On a topic of protocol version 1 there is none of that: without neighbors a message
-        goes nowhere, an identical payload within about 90 s is dropped, and the id is None.
+        It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+        keep up. To learn that the message has arrived, pass the id to :meth:`confirm`.
 
-        Raises TooLargeError, ClosedError, or TimeoutError if the gossip layer does not take it.
+        It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+        holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins
+        within ``delivery.recent`` (3 s).
+
+        Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
+        after :meth:`flush` a loss of power. Members download a content above 128 KiB, so confirm it before closing the
+        topic.
+
+        Raises:
+
+        - TooLargeError: the content exceeds :attr:`max_message_size`.
+        - TimeoutError: the message was not queued within ``timeouts.broadcast_timeout`` (5 s). The neighbors or the
+          disk are too slow, or the node is suspended.
+        - RefusedError: the topic is managed, and this node may not write.
+        - StorageError: the log cannot be written, as on a full disk. Nothing was sent.
+        - ClosedError: the topic is closed.
+
+        Example, in which the reader joins later:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            await hers.broadcast("door open")
+
+            his = await bob.join("home", secret="our secret", history=10)
+            async for event in his:
+                if isinstance(event, dtt.Received):
+                    print(event.content.decode())  # prints: door open
+                    break
         """
         sent = await _wait.result(self._native.broadcast(content))
         # The pause comes after sending. Otherwise a message of another task could overtake this one.
@@ -250,14 +384,40 @@ class Topic(BaseTopic):
         await _wait.after_send()
 
     async def set(self, key: str, content: Content, *, stores: int | None = None, timeout: Duration = 30) -> None:
-        """Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, ``+`` or
-        ``#``, and ``/`` separates its levels. Of concurrent writes on several members, the same one wins everywhere.
+        """Sets a key's retained value, which replaces the earlier one on every member.
 
-        With a log, it works offline. Without a log, the first write waits until the node has caught up with another
-        member. With ``stores``, it also waits until so many keepers have the write, as :meth:`confirm` does.
+        It returns once the write is in this node's table. With a log, that works offline, and the write survives a
+        crash of the process. Without a log, the first write waits until the node has caught up with another member.
+        With ``stores``, the call also waits for keepers, as :meth:`confirm` does. Members read the value with
+        :meth:`watch` or :meth:`values`.
 
-        Raises TimeoutError, which is an UnconfirmedError if the write has happened, RefusedError if the table would
-        exceed ``values.size``, TooLargeError, ClosedError, and InvalidArgumentError on a topic of protocol version 1.
+        A key has 1 to 255 bytes of UTF-8 without NUL, ``+`` or ``#``, and a slash separates its levels. A write wins
+        over every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the
+        later, if the writers' clocks are right.
+
+        Raises:
+
+        - InvalidArgumentError: the key is invalid, or ``stores`` exceeds 8.
+        - TooLargeError: the content exceeds 64 KiB.
+        - TimeoutError: ``timeout`` has passed. It is an UnconfirmedError if the write has happened.
+        - RefusedError: the table would exceed ``values.size``, or the topic is managed and this node may not write.
+        - UnsupportedError: the first write without a log reaches only members of releases without values.
+        - StorageError: the log cannot be written, as on a full disk.
+        - ClosedError: the topic is closed.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret")
+            await hers.joined()
+
+            await hers.set("doors/front", "open")
+            await hers.set("doors/front", "closed")
+
+            doors = await his.values("doors/+")
+            print(doors["doors/front"].content)  # prints: b'closed'
         """
         await _wait.result(self._native.set_value(key, content, *write_limits(stores, timeout)))
         await _wait.after_send()
@@ -282,15 +442,36 @@ class Topic(BaseTopic):
         return await self.values(filter, wait=False)
 
     async def request(self, member: Member | NodeId, content: Content, timeout: Duration = 30) -> bytes:
-        """Asks one member, neighbor or not, and returns what its program answers (see :attr:`JoinOptions.on_request`).
-        Nobody else can read either. Both have up to :attr:`max_message_size` bytes.
+        """Sends a request to one member, and waits for its response. Nobody else can read either.
 
-        A request goes out once. After a TimeoutError or a LostError, the other program may have got it, and may have
-        acted on it.
+        The member answers with a handler (:meth:`on_request`), and need not be a neighbor. If any member with a handler
+        will do, use :meth:`request_any`.
 
-        Raises RefusedError if the program refuses or fails, NotAMemberError if the member has left or cannot be
-        reached, UnsupportedError if its program takes no requests, BusyError if it has too many, TooLargeError, and
-        ClosedError. Only topics of protocol version 2 have requests.
+        A request is sent at most once. After TimeoutError, LostError or ClosedError, the handler may have acted. After
+        NotAMemberError, UnsupportedError or BusyError, it has not.
+
+        Raises:
+
+        - RefusedError: the handler has refused or failed, or the request is too large for the member.
+        - NotAMemberError: the member has left, or cannot be reached.
+        - UnsupportedError: the member has no handler, or is closing the topic.
+        - BusyError: the handler has declined, or too many requests are open.
+        - LostError: the connection or the member's topic closed before the response.
+        - TimeoutError: no response came within ``timeout``.
+        - TooLargeError: the request or the response exceeds :attr:`max_message_size`.
+        - InvalidArgumentError: the member is this node.
+        - ClosedError: the topic is closed, or closes meanwhile.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret")
+            his.on_request(lambda request: request.content.upper())
+            await hers.joined()
+
+            print(await hers.request(bob.id, "hello"))  # prints: b'HELLO'
         """
         return await _wait.result(self._native.request(id_of(member), content, seconds("timeout", timeout)))
 
@@ -318,19 +499,69 @@ class Topic(BaseTopic):
         return await _wait.result(self._native.members())
 
     async def confirm(self, message: MessageId | Received, stores: int = 1, timeout: Duration = 30) -> None:
-        """Waits until ``stores`` other members, at most 8, have a message of this node on their disks. With 0, it waits
-        until one has or, if no member with a log can be reached, until a member has delivered it.
+        """Waits until other members have a message that this node has published. :meth:`post` gives its id.
 
-        Raises TimeoutError, ClosedError, and InvalidArgumentError if this node has not published the message.
+        The argument ``stores`` counts keepers, which are other members with a log. The call returns once that many are
+        connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If
+        the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept
+        the message, for a member without a log to deliver it. Leaves confirm nothing.
+
+        To wait for all of this node's new messages, use :meth:`Node.sync_report`.
+
+        Raises:
+
+        - TimeoutError: too few confirmations came within ``timeout``. The message may still arrive, and the call can be
+          repeated.
+        - InvalidArgumentError: ``stores`` exceeds 8, or this node has not published the message.
+        - ClosedError: the topic is closed.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = await ada.join("home", secret="our secret")
+            his = await bob.join("home", secret="our secret", log="bob.log")
+            await hers.joined()
+
+            sent = await hers.post("door open")
+            await hers.confirm(sent, stores=1)
+
+            async for stored in his.stored_after():
+                print(stored.content.decode())  # prints: door open
         """
         await _wait.result(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
 
     async def invite(self, role: Role, expires: Duration = 86_400, *, name: str | None = None) -> Ticket:
-        """A ticket that admits one key to a managed topic: see :meth:`Node.accept`. It expires after 1 s to 365 days.
-        The guest gets the ``name``, of at most 64 bytes in UTF-8: see :attr:`AccessList.names`.
+        """Creates an invitation: a ticket that admits one key to a managed topic, with a role.
 
-        Only the owner and admins change who has access. These calls raise RefusedError if the owner denies the change,
-        NotAMemberError if it cannot be reached, and LostError if its answer does not come.
+        It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the
+        topic's secret. The guest passes it to :meth:`Node.accept` while the owner is online. :meth:`cancel_invitation`
+        revokes an unused invitation.
+
+        The owner's clock decides when the invitation expires. The guest gets the ``name`` in the access list: at most
+        64 bytes of UTF-8, without control characters. Only the owner and admins may invite, manage invitations, grant,
+        remove others or collect, and those calls fail in the same ways.
+
+        Raises:
+
+        - InvalidArgumentError: the topic is not managed, the role or the name is invalid, or ``expires`` is not between
+          1 s and 365 days.
+        - RefusedError: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations
+          are open.
+        - NotAMemberError: the owner cannot be reached.
+        - LostError: the owner's answer did not arrive. Repeating the call is safe.
+        - StorageError: the owner's disk is full.
+        - ClosedError: the topic is closed.
+
+        Example, in which both nodes have a ``secret_key``:
+
+        .. code-block:: python
+
+            hers = await ada.create_topic(log="ada.log")
+            invitation = await hers.invite("writer", expires=3600)
+
+            his = await bob.accept(invitation, log="bob.log")
+            print(his.access().members[bob.id])  # prints: writer
         """
         return await _wait.result(self._native.invite(role, seconds("expires", expires, least=1), name))
 

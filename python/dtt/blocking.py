@@ -42,12 +42,44 @@ class Topic(BaseTopic):
 
     ``for event in topic`` reads the one queue of this handle, however often it begins, and ends when the topic is
     closed. :meth:`events` returns further independent ones. Leaving a ``with`` block closes the topic.
+
+    :class:`dtt.Topic` says what differs in protocol version 1. In the examples, ``ada`` and ``bob`` are two running
+    nodes.
     """
 
     __slots__ = ()
 
     def broadcast(self, content: Content) -> MessageId | None:
-        """Sends a message to the whole swarm, and returns its id: see :meth:`dtt.Topic.broadcast`."""
+        """Publishes a message to all other members. The result is its id.
+
+        It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+        keep up. To learn that the message has arrived, pass the id to :meth:`confirm`.
+
+        It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+        holds it. See :meth:`dtt.Topic.broadcast` for the details.
+
+        Raises:
+
+        - TooLargeError: the content exceeds :attr:`max_message_size`.
+        - TimeoutError: the message was not queued within ``timeouts.broadcast_timeout`` (5 s). The neighbors or the
+          disk are too slow, or the node is suspended.
+        - RefusedError: the topic is managed, and this node may not write.
+        - StorageError: the log cannot be written, as on a full disk. Nothing was sent.
+        - ClosedError: the topic is closed.
+
+        Example, in which the reader joins later:
+
+        .. code-block:: python
+
+            hers = ada.join("home", secret="our secret")
+            hers.broadcast("door open")
+
+            his = bob.join("home", secret="our secret", history=10)
+            for event in his:
+                if isinstance(event, dtt.Received):
+                    print(event.content.decode())  # prints: door open
+                    break
+        """
         return message_id(_wait.block(self._native.broadcast(content)))
 
     def post(self, content: Content) -> MessageId:
@@ -59,7 +91,37 @@ class Topic(BaseTopic):
         _wait.block(self._native.broadcast_neighbors(content))
 
     def set(self, key: str, content: Content, *, stores: int | None = None, timeout: Duration = 30) -> None:
-        """Gives a key a new value on every member: see :meth:`dtt.Topic.set`."""
+        """Sets a key's retained value, which replaces the earlier one on every member.
+
+        It returns once the write is in this node's table. With a log, that works offline, and the write survives a
+        crash of the process. Without a log, the first write waits until the node has caught up with another member.
+        With ``stores``, the call also waits for keepers, as :meth:`confirm` does. Members read the value with
+        :meth:`watch` or :meth:`values`. See :meth:`dtt.Topic.set` for the details.
+
+        Raises:
+
+        - InvalidArgumentError: the key is invalid, or ``stores`` exceeds 8.
+        - TooLargeError: the content exceeds 64 KiB.
+        - TimeoutError: ``timeout`` has passed. It is an UnconfirmedError if the write has happened.
+        - RefusedError: the table would exceed ``values.size``, or the topic is managed and this node may not write.
+        - UnsupportedError: the first write without a log reaches only members of releases without values.
+        - StorageError: the log cannot be written, as on a full disk.
+        - ClosedError: the topic is closed.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = ada.join("home", secret="our secret")
+            his = bob.join("home", secret="our secret")
+            hers.joined()
+
+            hers.set("doors/front", "open")
+            hers.set("doors/front", "closed")
+
+            doors = his.values("doors/+")
+            print(doors["doors/front"].content)  # prints: b'closed'
+        """
         _wait.block(self._native.set_value(key, content, *write_limits(stores, timeout)))
 
     def delete(self, key: str, *, stores: int | None = None, timeout: Duration = 30) -> None:
@@ -75,7 +137,37 @@ class Topic(BaseTopic):
         return self.values(filter, wait=False)
 
     def request(self, member: Member | NodeId, content: Content, timeout: Duration = 30) -> bytes:
-        """Asks one member, and returns what its program answers: see :meth:`dtt.Topic.request`."""
+        """Sends a request to one member, and waits for its response. Nobody else can read either.
+
+        The member answers with a handler (:meth:`on_request`), and need not be a neighbor. If any member with a handler
+        will do, use :meth:`request_any`.
+
+        A request is sent at most once. After TimeoutError, LostError or ClosedError, the handler may have acted. After
+        NotAMemberError, UnsupportedError or BusyError, it has not. See :meth:`dtt.Topic.request` for the details.
+
+        Raises:
+
+        - RefusedError: the handler has refused or failed, or the request is too large for the member.
+        - NotAMemberError: the member has left, or cannot be reached.
+        - UnsupportedError: the member has no handler, or is closing the topic.
+        - BusyError: the handler has declined, or too many requests are open.
+        - LostError: the connection or the member's topic closed before the response.
+        - TimeoutError: no response came within ``timeout``.
+        - TooLargeError: the request or the response exceeds :attr:`max_message_size`.
+        - InvalidArgumentError: the member is this node.
+        - ClosedError: the topic is closed, or closes meanwhile.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = ada.join("home", secret="our secret")
+            his = bob.join("home", secret="our secret")
+            his.on_request(lambda request: request.content.upper())
+            hers.joined()
+
+            print(hers.request(bob.id, "hello"))  # prints: b'HELLO'
+        """
         return _wait.block(self._native.request(id_of(member), content, seconds("timeout", timeout)))
 
     def request_any(
@@ -91,11 +183,66 @@ class Topic(BaseTopic):
         return _wait.block(self._native.members())
 
     def confirm(self, message: MessageId | Received, stores: int = 1, timeout: Duration = 30) -> None:
-        """Waits until so many other members have stored a message of this node: see :meth:`dtt.Topic.confirm`."""
+        """Waits until other members have a message that this node has published. :meth:`post` gives its id.
+
+        The argument ``stores`` counts keepers, which are other members with a log. The call returns once that many are
+        connected and have stored the message. If the topic may have no keeper, pass 0: the call then waits for one
+        keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it.
+
+        To wait for all of this node's new messages, use :meth:`Node.sync_report`. See :meth:`dtt.Topic.confirm` for the
+        details.
+
+        Raises:
+
+        - TimeoutError: too few confirmations came within ``timeout``. The message may still arrive, and the call can be
+          repeated.
+        - InvalidArgumentError: ``stores`` exceeds 8, or this node has not published the message.
+        - ClosedError: the topic is closed.
+
+        Example:
+
+        .. code-block:: python
+
+            hers = ada.join("home", secret="our secret")
+            his = bob.join("home", secret="our secret", log="bob.log")
+            hers.joined()
+
+            sent = hers.post("door open")
+            hers.confirm(sent, stores=1)
+
+            for stored in his.stored_after():
+                print(stored.content.decode())  # prints: door open
+        """
         _wait.block(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
 
     def invite(self, role: Role, expires: Duration = 86_400, *, name: str | None = None) -> Ticket:
-        """A ticket that admits one key to a managed topic: see :meth:`dtt.Topic.invite`."""
+        """Creates an invitation: a ticket that admits one key to a managed topic, with a role.
+
+        It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the
+        topic's secret. The guest passes it to :meth:`Node.accept` while the owner is online. :meth:`cancel_invitation`
+        revokes an unused invitation. See :meth:`dtt.Topic.invite` for the details.
+
+        Raises:
+
+        - InvalidArgumentError: the topic is not managed, the role or the name is invalid, or ``expires`` is not between
+          1 s and 365 days.
+        - RefusedError: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations
+          are open.
+        - NotAMemberError: the owner cannot be reached.
+        - LostError: the owner's answer did not arrive. Repeating the call is safe.
+        - StorageError: the owner's disk is full.
+        - ClosedError: the topic is closed.
+
+        Example, in which both nodes have a ``secret_key``:
+
+        .. code-block:: python
+
+            hers = ada.create_topic(log="ada.log")
+            invitation = hers.invite("writer", expires=3600)
+
+            his = bob.accept(invitation, log="bob.log")
+            print(his.access().members[bob.id])  # prints: writer
+        """
         return _wait.block(self._native.invite(role, seconds("expires", expires, least=1), name))
 
     def cancel_invitation(self, invitation: Ticket | str) -> None:
@@ -239,19 +386,33 @@ class Node(BaseNode):
         secret: str | Bytes | None = None,
         **options: Unpack[JoinOptions],
     ) -> Topic:
-        """Joins a topic, which ``with node.join(...) as topic`` also closes. Starts the node if it does not run.
+        """Joins a topic by its name and a secret that its members share, or by a :class:`dtt.Ticket`.
 
-        ``name`` and ``secret`` are any bytes, or texts. All members use the same. A :class:`dtt.Ticket` takes the
-        place of both. Without them, nobody can find the topic or take part in it, unless the option ``protocol`` is
-        ``"v1"``. A :class:`dtt.TopicId` in place of the name joins a topic of protocol version 1, whatever that
-        option says.
+        ``with node.join(...) as topic`` also closes the topic. ``options`` are those of :class:`dtt.JoinOptions`. It
+        starts the node if need be.
 
-        ``options`` are those of :class:`dtt.JoinOptions`: ``timeout``, ``history``, ``log``, ``keep``, ``config``,
-        ``rotation``, ``nick``, ``status``, ``on_request`` and ``cancel_abandoned``. Without a ``timeout`` it returns at
-        once and goes on looking in the background (see :meth:`Topic.joined`).
+        It returns once the topic is open, and the node looks for other members in the background. With a ``timeout``,
+        it also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's first
+        member. Next, call :meth:`Topic.events` to receive, :meth:`Topic.broadcast` to publish, or :meth:`Topic.joined`
+        to wait for a neighbor. See :meth:`dtt.Node.join` for the details.
 
-        Joining again with the same secret and rotation returns another handle of the same topic, with the options of
-        the first call. Closing one handle closes them all.
+        Raises:
+
+        - InvalidArgumentError: an option is invalid, the topic is open with another rotation, or the log cannot be
+          opened, as when another process has it (LogLockedError).
+        - TimeoutError: no neighbor came within the timeout.
+        - RefusedError: the invitation is not valid, or this node was removed from the managed topic.
+        - NotAMemberError: the owner cannot be reached to redeem the invitation.
+        - StorageError: the disk is full, or the stored access list is unusable.
+        - ClosedError: the node is closed.
+
+        Example, with the two nodes ``ada`` and ``bob``:
+
+        .. code-block:: python
+
+            with ada.join("home", secret="our secret") as hers, bob.join(hers.ticket()):
+                hers.joined()
+                print(bob.id in hers.neighbors)  # prints: True
         """
         arguments = Arguments(self._config.topics, name, secret, options)
         self.start()
@@ -298,8 +459,33 @@ class Node(BaseNode):
         return self.sync_report(timeout).outcome == "complete"
 
     def sync_report(self, timeout: Duration) -> SyncReport:
-        """Like :meth:`sync`, but says why it ended. The outcomes ``"timed_out"``, ``"interrupted"`` and
-        ``"keeper_lost"`` are worth a retry. Only one call reports ``"messages_lost"``."""
+        """Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+
+        It returns with the outcome ``"complete"`` once the node has caught up with the reachable members, and its new
+        messages and values are confirmed. Otherwise it ends after ``timeout``, or earlier if it cannot finish. A topic
+        without another member is never complete.
+
+        Call it again after ``"timed_out"``, ``"interrupted"`` or ``"keeper_lost"``. Do not repeat it blindly: only one
+        call reports ``"messages_lost"``, and the next can be complete without those messages. See
+        :meth:`dtt.Node.sync_report` for the details.
+
+        Raises:
+
+        - ClosedError: the node is closed. An incomplete outcome is no error.
+
+        Example, with the two nodes ``ada`` and ``bob``:
+
+        .. code-block:: python
+
+            hers = ada.join("home", secret="our secret")
+            his = bob.join("home", secret="our secret", log="bob.log")
+            hers.broadcast("door open")
+
+            report = ada.sync_report(30)
+            while report.outcome in ("timed_out", "interrupted", "keeper_lost"):
+                report = ada.sync_report(30)
+            print(report.outcome, report.keeper_answered)  # prints: complete True
+        """
         return SyncReport(*_wait.block(self._running().sync_report(seconds("timeout", timeout))))
 
     def resume(self) -> None:

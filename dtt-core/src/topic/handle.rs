@@ -43,6 +43,19 @@ pub(crate) use self::{background::TopicSync, weak::WeakTopic};
 /// A topic that has been joined. Cheap to clone, and usable from any thread.
 ///
 /// It lives as long as any of its handles, senders, receivers or event queues. Then it closes in the background.
+///
+/// The calls list their errors by [`ErrorKind`](crate::ErrorKind). In the examples, `alice` and `bob` are two nodes,
+/// started as in [`Node::join`](crate::Node::join).
+///
+/// # Protocol version 1
+///
+/// Version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical payload
+/// within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their calls
+/// fail with `InvalidArgument`. For [`Node::sync_report`](crate::Node::sync_report), such a topic is complete when it
+/// has a neighbor.
+///
+/// On a gossip layer that the program brings ([`crate::AutoDiscoveryGossip`]), calls can also fail with `Gossip`, and a
+/// receiver may lose messages that come faster than it can handle them. It then gets [`Lagged`](crate::Event::Lagged).
 #[derive(Clone)]
 pub struct Topic {
     inner: Arc<Inner>,
@@ -155,12 +168,44 @@ impl Topic {
         result
     }
 
-    /// Takes an event queue for the caller alone.
+    /// Creates a subscriber with its own event queue.
     ///
-    /// The first call on a handle (and its clones) returns the queue that has been filling since the topic was joined,
-    /// so no event is missed in between. That queue keeps at most the last 4 MiB of messages until it is taken. Each
-    /// further call returns a new queue, which begins with the present state and neighbors. When the topic is closed, a
-    /// queue ends after everything in it has been read.
+    /// It returns at once, and cannot fail. Read the events with [`Events::next`]. When the topic closes, the queue
+    /// ends after the events in it.
+    ///
+    /// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+    /// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+    ///
+    /// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
+    /// [`Lagged`](crate::Event::Lagged). To resume after a restart, use [`Topic::subscribe_after`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # let testnet = Testnet::new()?;
+    /// # let alice = Node::spawn(testnet.node_config()).await?;
+    /// # let bob = Node::spawn(testnet.node_config()).await?;
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let his = bob.join("home", "our secret", JoinOptions::default()).await?;
+    /// let mut events = his.subscribe();
+    /// hers.broadcast("door open").await?;
+    ///
+    /// while let Some(event) = events.next().await {
+    ///     match event {
+    ///         Event::Received(message) => {
+    ///             assert_eq!(message.content, "door open");
+    ///             break;
+    ///         }
+    ///         Event::Missed { .. } | Event::Lagged { .. } => eprintln!("messages may be missing"),
+    ///         _ => {}
+    ///     }
+    /// }
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # Ok(()) }
+    /// ```
     pub fn subscribe(&self) -> Events {
         let first = self.first.lock().unpoisoned().take();
         self.events(first.unwrap_or_else(|| self.inner.parts.subscribers.subscribe()))

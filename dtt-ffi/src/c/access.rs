@@ -57,11 +57,26 @@ pub unsafe extern "C" fn dtt_ticket_managed(
     })
 }
 
-/// Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
-/// Free it with dtt_string_free.
+/// Creates an invitation: a ticket that admits one key to a managed topic, with a dtt_role_t. Free it with
+/// dtt_string_free.
 ///
-/// The functions that invite, grant, remove or collect, and those for invitations, are for the owner and admins. They give DTT_REFUSED if
-/// the owner denies the change, DTT_NOT_A_MEMBER if it cannot be reached, and DTT_LOST if its answer does not come.
+/// It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the topic's
+/// secret. The guest passes it to dtt_node_join_ticket while the owner is online. dtt_topic_cancel_invitation revokes
+/// an unused invitation.
+///
+/// The owner's clock decides when the invitation expires. Only the owner and admins may invite, manage invitations,
+/// grant, remove others or collect, and those calls fail in the same ways.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_INVALID_ARGUMENT: the topic is not managed, the role is invalid, or `expires_ms` is not between 1 s and 365
+///   days.
+/// - DTT_REFUSED: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+///   open.
+/// - DTT_NOT_A_MEMBER: the owner cannot be reached.
+/// - DTT_LOST: the owner's answer did not arrive. Repeating the call is safe.
+/// - DTT_SYSTEM: the owner's disk is full.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_invite(
     topic: *mut dtt_topic_t,

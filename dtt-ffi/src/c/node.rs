@@ -67,14 +67,25 @@ pub unsafe extern "C" fn dtt_node_spawn(
 /// Joins a topic by its name and a secret that its members share. Both may have any bytes, and are copied. `options`
 /// may be NULL.
 ///
-/// The topic is private, unless the option `protocol` is "v1": its secret decides where it is, and messages have an author.
-/// Joining then takes some tens of milliseconds, since the secret is stretched.
+/// It returns once the topic is open, and the node looks for other members in the background. With
+/// dtt_join_options_set_timeout_ms, it also waits for a first neighbor, and gives the topic up if none comes, as may
+/// happen to a topic's first member. Next, call dtt_topic_subscribe to receive, dtt_topic_broadcast to publish, or
+/// dtt_topic_wait_joined to wait for a neighbor.
 ///
-/// Then the call returns, and the topic looks for neighbors in the background (see dtt_topic_wait_joined), unless the
-/// options have a time-out. Joining the same topic again with the same secret and rotation returns another handle to
-/// it, with the options of the first call. Closing one handle closes them all. Free each with dtt_topic_free. Any
-/// thread. DTT_OK, DTT_CLOSED, DTT_TIMEOUT, DTT_INVALID_ARGUMENT, DTT_GOSSIP, DTT_SYSTEM, DTT_NULL, DTT_BAD_LENGTH,
-/// DTT_BAD_HANDLE.
+/// Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A wrong
+/// secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
+/// dtt_node_join_ticket avoids.
+///
+/// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the
+/// first call. Closing one handle closes them all. Free each with dtt_topic_free.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_INVALID_ARGUMENT: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
+///   as when another process has it (dtt_error_is_log_locked).
+/// - DTT_TIMEOUT: no neighbor came within the timeout.
+/// - DTT_SYSTEM: no thread can be started, or the stored access list of a managed topic is unusable.
+/// - DTT_CLOSED: the node is closed.
+/// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_join(
     node: *mut dtt_node_t,
@@ -120,6 +131,9 @@ pub unsafe extern "C" fn dtt_node_join_id(
 /// Joins a version 2 topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
 /// nodes, the topic dials them at once and also looks in the DHT. Otherwise like dtt_node_join. It can also return
 /// DTT_BAD_UTF8.
+///
+/// With an invitation, the call waits until the owner has admitted this node. It fails with DTT_REFUSED if the
+/// invitation is not valid or the node was removed, and with DTT_NOT_A_MEMBER if the owner cannot be reached.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_join_ticket(
     node: *mut dtt_node_t,
@@ -302,13 +316,27 @@ pub unsafe extern "C" fn dtt_node_sync(
     })
 }
 
-/// Like dtt_node_sync, but returns DTT_OK whatever the outcome, and writes its name to `outcome`: "complete", "timed_out",
-/// "interrupted", "topic_closed", "keeper_lost", "table_full", "values_unconfirmed", "log_failed" or "messages_lost". Later
-/// versions may have more names. Free the text with dtt_string_free. The outcomes "timed_out", "interrupted" and "keeper_lost"
-/// are worth a retry. Only one call reports "messages_lost".
+/// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
 ///
-/// `keeper_answered` says whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed
-/// its messages. Any thread. DTT_OK, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+/// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new messages
+/// and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise it ends
+/// after `timeout_ms` (which may be DTT_FOREVER), or earlier if it cannot finish. A topic without another member is
+/// never complete.
+///
+/// Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+/// "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+/// "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more. Free `outcome` with
+/// dtt_string_free.
+///
+/// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or check
+/// `keeper_answered`, which says whether one has answered on every topic.
+///
+/// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
+/// the time limit.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_CLOSED: the node is closed. An incomplete outcome is no error.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_sync_report(
     node: *const dtt_node_t,

@@ -18,15 +18,22 @@ use super::{
     topic::{dtt_topic_t, on_heap, payload},
 };
 
-/// Takes an event queue that goes on where the program stopped. First it has every message of the topic's log after a cursor, and
-/// then what comes. `cursor` is dtt_event_cursor of the last message that the program has dealt with, or 0 for all of the log.
+/// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
 ///
-/// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as a
-/// member still has it, and so do this node's own messages. A reader that is slow misses only what the log
-/// trims before it is read, which is reported. If the program ends after it has
-/// dealt with a message and before it has saved the cursor, it gets that message again. DTT_EVENT_HISTORY_END comes when everything has
-/// come that was said before this node joined. Free the queue with dtt_events_free. Any
-/// thread. DTT_OK, DTT_INVALID_ARGUMENT if the topic has no log (the option `log.path`), DTT_NULL, DTT_BAD_HANDLE.
+/// It returns at once. Pass the dtt_event_cursor of the last message that the program has handled, or 0 for the whole
+/// log. Read the events with dtt_events_recv, and free the queue with dtt_events_free.
+///
+/// Each message comes once, and an author's messages come in order. They include this node's own, and those published
+/// while it was away, if a member still holds them. DTT_EVENT_HISTORY_END says that the node has caught up, and never
+/// comes while it is alone. Messages that the log has trimmed unread are reported as DTT_EVENT_MISSED or
+/// DTT_EVENT_LAGGED. A cursor that the log does not know gives DTT_EVENT_LAGGED, and then the whole log.
+///
+/// Save the cursor after handling each message. A program that ends in between gets that message again. To stop at the
+/// end of the log, use dtt_topic_stored_after.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_INVALID_ARGUMENT: the topic has no log (`log.path`).
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_subscribe_after(
     topic: *mut dtt_topic_t,
@@ -184,10 +191,22 @@ pub unsafe extern "C" fn dtt_topic_holders(
     })
 }
 
-/// Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
-/// member with a log can be reached, until a member has delivered it. dtt_topic_post tells the author (DTT_ID_LEN bytes), session and
-/// number. `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_INVALID_ARGUMENT (too many stores, this node
-/// has not published the message, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+/// Waits until other members have a message that this node has published. dtt_topic_post gives its author (DTT_ID_LEN
+/// bytes), session and number.
+///
+/// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
+/// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the
+/// topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
+/// message, for a member without a log to deliver it. Leaves confirm nothing.
+///
+/// `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_TIMEOUT: too few confirmations came within `timeout_ms`. The message may still arrive, and the call can be
+///   repeated.
+/// - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_confirm(
     topic: *mut dtt_topic_t,

@@ -118,14 +118,27 @@ impl Answerer for Function {
     }
 }
 
-/// Asks one member of a version 2 topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
-/// if that is DTT_FOREVER. `member` is its id: DTT_ID_LEN bytes. It need not be a neighbor. Nobody else can read request or answer.
-/// Both have at most dtt_topic_max_message_size bytes. Free the answer with dtt_answer_free.
+/// Sends a request to one member, and waits for its response. Nobody else can read either. `member` is its id, of
+/// DTT_ID_LEN bytes.
 ///
-/// A request goes out once. After DTT_TIMEOUT and DTT_LOST, the other program may have got it, and may have acted on it. Closing the
-/// topic or its node wakes this call. Any thread. DTT_OK, DTT_REFUSED, DTT_NOT_A_MEMBER, DTT_UNSUPPORTED, DTT_MEMBER_BUSY, DTT_LOST,
-/// DTT_TIMEOUT, DTT_TOO_LARGE, DTT_CLOSED, DTT_INVALID_ARGUMENT (no member's id, this node's own id, or a topic of protocol version
-/// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+/// The member answers with a handler (dtt_topic_on_request), and need not be a neighbor. If any member with a handler
+/// will do, use dtt_topic_request_any. `timeout_ms` may be DTT_FOREVER. Read the response with dtt_answer_data, and
+/// free it with dtt_answer_free.
+///
+/// A request is sent at most once. After DTT_TIMEOUT, DTT_LOST or DTT_CLOSED, the handler may have acted. After
+/// DTT_NOT_A_MEMBER, DTT_UNSUPPORTED or DTT_MEMBER_BUSY, it has not.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_REFUSED: the handler has refused or failed, or the request is too large for the member.
+/// - DTT_NOT_A_MEMBER: the member has left, or cannot be reached.
+/// - DTT_UNSUPPORTED: the member has no handler, or is closing the topic.
+/// - DTT_MEMBER_BUSY: the handler has declined, or too many requests are open.
+/// - DTT_LOST: the connection or the member's topic closed before the response.
+/// - DTT_TIMEOUT: no response came within `timeout_ms`.
+/// - DTT_TOO_LARGE: the request or the response exceeds dtt_topic_max_message_size.
+/// - DTT_INVALID_ARGUMENT: the id is invalid, or is this node's own.
+/// - DTT_CLOSED: the topic is closed, or closes meanwhile.
+/// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_request(
     topic: *mut dtt_topic_t,

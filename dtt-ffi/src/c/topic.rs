@@ -30,6 +30,10 @@ use super::{
 };
 
 /// A topic that has been joined. It stays open until all of its handles and event queues are freed.
+///
+/// Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+/// payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+/// calls fail with DTT_INVALID_ARGUMENT. For dtt_node_sync_report, such a topic is complete when it has a neighbor.
 #[derive(Clone)]
 pub struct dtt_topic_t {
     pub(super) topic: Topic,
@@ -102,10 +106,19 @@ pub(super) fn on_heap<F: Future>(make: impl FnOnce() -> F) -> Pin<Box<F>> {
     Box::pin(make())
 }
 
-/// Takes an event queue for the caller alone. The first queue of a handle has collected events since the topic was
-/// joined. Until it is taken, it keeps the last 4 MiB of messages. Each further queue begins with the present state and
-/// neighbors. On a closed topic, a queue ends after the events in it. Free the queue with dtt_events_free. Any thread.
-/// DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+/// Creates a subscriber with its own event queue.
+///
+/// It returns at once. Read the events with dtt_events_recv or dtt_events_set_callback, and free the queue with
+/// dtt_events_free. When the topic closes, the queue ends after the events in it.
+///
+/// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+/// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+///
+/// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
+/// DTT_EVENT_LAGGED. To resume after a restart, use dtt_topic_subscribe_after.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_subscribe(
     topic: *mut dtt_topic_t,
@@ -119,20 +132,26 @@ pub unsafe extern "C" fn dtt_topic_subscribe(
     })
 }
 
-/// Sends a message to the whole swarm: `length` bytes, which are copied. dtt_topic_max_message_size is the limit.
+/// Publishes a message to all other members. The `length` bytes are copied.
 ///
-/// Members receive it in order, each once. If gossip loses it, they fetch it from each other. Members also fetch a
-/// content that does not fit into a gossip message.
+/// It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot keep
+/// up. To learn that the message has arrived, publish it with dtt_topic_post instead, and call dtt_topic_confirm.
 ///
-/// Without a neighbor nobody hears the message, although the call returns DTT_OK. So call dtt_topic_wait_joined first.
-/// A member that joins later gets it only within `delivery.recent` (3 s), or if it asks for earlier messages (`delivery.history`).
+/// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+/// it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
+/// `delivery.recent` (3 s).
 ///
-/// On a topic of protocol version 1, nobody fetches messages, and an identical payload within about 90 s is dropped as a
-/// duplicate.
+/// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and after
+/// dtt_topic_flush a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
 ///
-/// The call returns when the gossip layer has taken the message. If that takes longer than the option
-/// `timeouts.broadcast_timeout` (5 s by default), it returns DTT_TIMEOUT. Any thread. DTT_OK, DTT_TOO_LARGE,
-/// DTT_CLOSED, DTT_TIMEOUT, DTT_GOSSIP, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_TOO_LARGE: the content exceeds dtt_topic_max_message_size.
+/// - DTT_TIMEOUT: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk are
+///   too slow, or the node is suspended.
+/// - DTT_REFUSED: the topic is managed, and this node may not write.
+/// - DTT_SYSTEM: the log cannot be written, as on a full disk. Nothing was sent.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_broadcast(
     topic: *mut dtt_topic_t,

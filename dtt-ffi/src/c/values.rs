@@ -59,17 +59,26 @@ impl Opaque for dtt_watch_t {
     const NAME: &'static str = "dtt_watch_t";
 }
 
-/// Gives a key a new value on every member: `length` bytes, at most 65,536, which are copied. A key has 1 to 255 bytes without `+` or `#`,
-/// and `/` separates its levels. Of concurrent writes, the same one wins everywhere.
+/// Sets a key's retained value, which replaces the earlier one on every member. The `length` bytes are copied.
 ///
-/// With a log, the call works offline. Without a log, the first write waits until the node has caught up with another member. With
-/// `stores` from 1 to 8, the call also waits until so many keepers have the write on disk. With 0, it waits for one keeper or, if none can
-/// be reached, for any member. With DTT_NO_STORES it waits for neither. `timeout_ms` limits the whole call, and may be DTT_FOREVER. After
-/// DTT_TIMEOUT, dtt_error_is_written says whether the write has happened.
+/// It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash of
+/// the process. Without a log, the first write waits until the node has caught up with another member. Unless `stores`
+/// is DTT_NO_STORES, the call also waits for keepers, as dtt_topic_confirm does. `timeout_ms` may be DTT_FOREVER.
+/// Members read the value with dtt_topic_watch or dtt_topic_values.
 ///
-/// Any thread. DTT_OK, DTT_TOO_LARGE, DTT_REFUSED (the table would exceed the option `values.size`, or this node may not write),
-/// DTT_TIMEOUT, DTT_UNSUPPORTED (all reachable members are of releases without values), DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, the
-/// stores, or a topic of protocol version 1), DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+/// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over every
+/// value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if the
+/// writers' clocks are right.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_INVALID_ARGUMENT: the key is invalid, or `stores` exceeds 8.
+/// - DTT_TOO_LARGE: the content exceeds 64 KiB.
+/// - DTT_TIMEOUT: `timeout_ms` has passed. dtt_error_is_written says whether the write has happened.
+/// - DTT_REFUSED: the table would exceed `values.size`, or the topic is managed and this node may not write.
+/// - DTT_UNSUPPORTED: the first write without a log reaches only members of releases without values.
+/// - DTT_SYSTEM: the log cannot be written, as on a full disk.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_set(
     topic: *mut dtt_topic_t,
@@ -182,9 +191,22 @@ pub unsafe extern "C" fn dtt_topic_local_values(
     })
 }
 
-/// Watches the values that match a filter: first come those that this node has now, and then each change, this node's own too. A reader
-/// that is slow skips intermediate values of a key, and always gets the last one. Free the watch with dtt_watch_free. The statuses are
-/// those of dtt_topic_get.
+/// Follows the retained values whose keys match a filter.
+///
+/// In a filter, `+` matches one level of a key, and a final `#` zero or more.
+///
+/// The call returns at once. dtt_watch_next yields the values that this node has now, and then each change, this node's
+/// own too, until the topic closes. Free the watch with dtt_watch_free.
+///
+/// dtt_value_is_replayed tells present values from changes. dtt_value_is_deleted marks a deletion. A slow reader skips
+/// intermediate values of a key, and always gets the latest. To wait until the node has the other members' values, use
+/// dtt_topic_values.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_INVALID_ARGUMENT: the filter is invalid, or `values.keys` excludes every key that it could match.
+/// - DTT_REFUSED: this node was removed from the managed topic.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_watch(
     topic: *mut dtt_topic_t,

@@ -49,13 +49,17 @@ public final class Node: Sendable {
 
     /// Joins a topic by its name and a secret that its members share, both as UTF-8.
     ///
-    /// The topic is private, unless its option `protocol` is `v1`. The secret of a version 2 topic is stretched first, which
-    /// takes some tens of milliseconds.
+    /// It returns once the topic is open, and the node looks for other members in the background. With a `timeout`, it
+    /// also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's first member.
+    /// Next, call ``Topic/events`` to receive, `broadcast(_:)` to publish, or ``Topic/joined(within:)`` to wait for a
+    /// neighbor.
     ///
-    /// It returns at once, and the topic looks for neighbors in the background: see ``Topic/joined(within:)``. With a
-    /// time-out it waits for a first neighbor, and closes the topic if none comes. The first member of a topic always
-    /// runs into this limit. Joining a topic again with the same secret and rotation returns another handle to it, with
-    /// the options of the first call. Closing one handle closes them all.
+    /// Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A
+    /// wrong secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds,
+    /// which joining by a ticket avoids.
+    ///
+    /// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
+    /// the first call. Closing one handle closes them all.
     ///
     /// - Parameters:
     ///   - name: The topic's name.
@@ -67,7 +71,12 @@ public final class Node: Sendable {
     ///   - status: See ``Topic/setStatus(_:)``.
     ///   - cancelAbandoned: See ``Topic/onRequest(cancelAbandoned:_:)``.
     ///   - onRequest: Answers requests once the join has succeeded.
-    /// - Throws: ``DttError`` of the kinds `closed`, `timeout`, `invalidArgument`, `gossip`.
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: an option is invalid, the topic is open with another rotation, or the log cannot be
+    ///     opened, as when another process has it (`isLogLocked`).
+    ///   - `timeout`: no neighbor came within the timeout.
+    ///   - `bind` with `isSystem`: no thread can be started, or the stored access list of a managed topic is unusable.
+    ///   - `closed`: the node is closed.
     public func join(
         _ name: String,
         secret: String,
@@ -105,6 +114,9 @@ public final class Node: Sendable {
 
     /// Joins a version 2 topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
     /// at once, and also looks in the DHT. Otherwise like `join` by name.
+    ///
+    /// With an invitation, the call waits until the owner has admitted this node. It fails with `refused` if the
+    /// invitation is not valid or the node was removed, and with `notAMember` if the owner cannot be reached.
     ///
     /// For a managed topic, `access` names further sources of the access list: a shared folder, or a member that restores a lost list.
     public func join(
@@ -197,10 +209,25 @@ public final class Node: Sendable {
         try await syncReport(within: limit).outcome == "complete"
     }
 
-    /// Like ``sync(within:)``, but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a
-    /// retry. Only one call reports "messages_lost".
+    /// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
     ///
-    /// - Throws: ``DttError`` of the kind `closed`.
+    /// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new
+    /// messages and values are confirmed. That covers the broadcasts and writes that were begun before the call.
+    /// Otherwise it ends after `limit`, or earlier if it cannot finish. A topic without another member is never
+    /// complete.
+    ///
+    /// Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+    /// "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+    /// "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more.
+    ///
+    /// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or
+    /// check `keeperAnswered`, which says whether one has answered on every topic.
+    ///
+    /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which
+    /// adds to the time limit.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `closed`: the node is closed. An incomplete outcome is no error.
     public func syncReport(within limit: Duration) async throws -> SyncReport {
         try await native { [raw] in try await raw.syncReport(limit: limit, cancel: $0) }
     }

@@ -3,9 +3,10 @@ import Foundation
 
 /// A topic that has been joined.
 ///
-/// Members receive the messages of an author in order, each once. If gossip loses a message, or cannot carry it, they
-/// fetch it from each other. On a topic of protocol version 1 there is none of that: without neighbors a message goes
-/// nowhere, and an identical payload within about 90 s is dropped.
+/// Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+/// payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+/// calls fail with `invalidArgument`. For ``Node/syncReport(within:)``, such a topic is complete when it has a
+/// neighbor.
 public final class Topic: Sendable {
     private let raw: RawTopic
     /// The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it.
@@ -35,24 +36,34 @@ public final class Topic: Sendable {
     /// The topic's statistics, or those at the time when it was closed.
     public var stats: TopicStats { raw.stats() }
 
-    /// A subscriber's own queue of events. Each use of this property returns another one. It collects events until it
-    /// is closed or its last reference is gone.
+    /// Creates a subscriber with its own event queue. Each use of this property creates another one.
     ///
-    /// The first one has collected events since the topic was joined. Until it is taken, it keeps the last 4 MiB of
-    /// messages. Each further one begins with the present state and neighbors. On a closed topic, a queue has ended
-    /// already. A queue keeps the topic and its node open.
+    /// It returns at once, and cannot fail. Iterate the result. Until it is closed or released, it keeps the topic and
+    /// its node open. When the topic closes, the queue ends after the events in it. On a closed topic, it has ended
+    /// already.
+    ///
+    /// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+    /// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+    ///
+    /// A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`. To
+    /// resume after a restart, use ``events(after:)``.
     public var events: Events { Events(try? raw.subscribe()) }
 
-    /// Events that go on where the program stopped, on a topic with a log (``LogConfig``). First comes every message after a cursor,
-    /// which is the `cursor` of the last message that the program has dealt with, or 0 for all. Then comes what happens.
+    /// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
     ///
-    /// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as
-    /// a member still has it, and so do this node's own messages. A reader that is slow misses only what the log
-    /// trims before it is read, which is reported. If the program ends between
-    /// dealing with a message and saving its cursor, it gets that message again. `historyEnd` comes when everything has come that was
-    /// said before this node joined.
+    /// It returns at once. Pass the `cursor` of the last message that the program has handled, or 0 for the whole log.
     ///
-    /// - Throws: ``DttError`` of the kinds `closed`, and `invalidArgument` if the topic has no log.
+    /// Each message comes once, and an author's messages come in order. They include this node's own, and those
+    /// published while it was away, if a member still holds them. `historyEnd` says that the node has caught up, and
+    /// never comes while it is alone. Messages that the log has trimmed unread are reported as `missed` or `lagged`. A
+    /// cursor that the log does not know gives `lagged`, and then the whole log.
+    ///
+    /// Save the cursor after handling each message. A program that ends in between gets that message again. To stop at
+    /// the end of the log, use ``stored(after:)``.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the topic has no log (`log.path`).
+    ///   - `closed`: the topic is closed.
     public func events(after cursor: UInt64) throws -> Events {
         Events(try native { try raw.subscribeAfter(cursor: cursor) })
     }
@@ -119,10 +130,29 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.joined(limit: limit, cancel: $0) }
     }
 
-    /// Sends a message to the whole swarm. Without a neighbor it succeeds, and nobody hears the message: wait for
-    /// ``joined(within:)`` first.
+    /// Publishes a message to all other members.
     ///
-    /// - Throws: ``DttError`` of the kinds `tooLarge` (see ``maxMessageSize``), `closed`, `timeout`, `gossip`.
+    /// It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+    /// keep up. To learn that the message has arrived, publish it with ``post(_:)`` instead, and call
+    /// ``confirm(_:stores:within:)``.
+    ///
+    /// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+    /// holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins
+    /// within `delivery.recent` (3 s).
+    ///
+    /// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
+    /// after ``flush()`` a loss of power. Members download a content above 128 KiB, so confirm it before closing the
+    /// topic.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `tooLarge`: the content exceeds ``maxMessageSize``.
+    ///   - `timeout`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk
+    ///     are too slow, or the node is suspended.
+    ///   - `bind` with `isSystem`: the log cannot be written, as on a full disk. Nothing was sent.
+    ///   - `closed`: the topic is closed.
+    ///
+    ///   Or ``RequestError``:
+    ///   - `refused`: the topic is managed, and this node may not write.
     public func broadcast(_ content: Data) async throws {
         try await native { [raw] in try await raw.broadcast(content: content, cancel: $0) }
     }
@@ -132,10 +162,20 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.post(content: content, cancel: $0) }
     }
 
-    /// Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
-    /// member with a log can be reached, until a member has delivered it.
+    /// Waits until other members have a message that this node has published. ``post(_:)`` gives its id.
     ///
-    /// - Throws: ``DttError`` of the kinds `timeout`, `closed`, and `invalidArgument` if this node has not published the message.
+    /// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
+    /// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If
+    /// the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept
+    /// the message, for a member without a log to deliver it. Leaves confirm nothing.
+    ///
+    /// To wait for all of this node's new messages, use ``Node/syncReport(within:)``.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `timeout`: too few confirmations came within `limit`. The message may still arrive, and the call can be
+    ///     repeated.
+    ///   - `invalidArgument`: `stores` exceeds 8, or this node has not published the message.
+    ///   - `closed`: the topic is closed.
     public func confirm(_ message: MessageId, stores: Int = 1, within limit: Duration = .seconds(30)) async throws {
         try await native { [raw] in try await raw.confirm(message: message, stores: Int64(stores), limit: limit, cancel: $0) }
     }
@@ -159,12 +199,26 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.broadcastNeighbors(content: content, cancel: $0) }
     }
 
-    /// Asks one member, neighbor or not, and returns what its program answers: see ``onRequest(cancelAbandoned:_:)``. Nobody else can
-    /// read either. Both have at most ``maxMessageSize`` bytes. A request goes out once: after the errors `timeout` and `lost`, the other
-    /// program may have got it.
+    /// Sends a request to one member, and waits for its response. Nobody else can read either.
     ///
-    /// - Throws: ``RequestError`` if the member does not answer. ``DttError`` of the kinds `timeout`, `tooLarge`, `closed`, and
-    ///   `invalidArgument` on a topic of protocol version 1.
+    /// The member answers with a handler (``onRequest(cancelAbandoned:_:)``), and need not be a neighbor. If any member
+    /// with a handler will do, use `requestAny`.
+    ///
+    /// A request is sent at most once. After `timeout`, `lost` or `closed`, the handler may have acted. After
+    /// `notAMember`, `unsupported` or `busy`, it has not.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `timeout`: no response came within `limit`.
+    ///   - `tooLarge`: the request or the response exceeds ``maxMessageSize``.
+    ///   - `invalidArgument`: the id is invalid, or is this node's own.
+    ///   - `closed`: the topic is closed, or closes meanwhile.
+    ///
+    ///   Or ``RequestError``:
+    ///   - `refused`: the handler has refused or failed, or the request is too large for the member.
+    ///   - `notAMember`: the member has left, or cannot be reached.
+    ///   - `unsupported`: the member has no handler, or is closing the topic.
+    ///   - `busy`: the handler has declined, or too many requests are open.
+    ///   - `lost`: the connection or the member's topic closed before the response.
     public func request(_ member: NodeId, _ content: Data, within limit: Duration = .seconds(30)) async throws -> Data {
         try await native { [raw] in try await raw.request(member: member, content: content, limit: limit, cancel: $0) }
     }
@@ -242,14 +296,27 @@ public final class Topic: Sendable {
         }
     }
 
-    /// Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, `+` or `#`, and a slash
-    /// separates its levels. Of concurrent writes, the same one wins everywhere.
+    /// Sets a key's retained value, which replaces the earlier one on every member.
     ///
-    /// With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. With `stores`,
-    /// it also waits until so many keepers have the write, as ``confirm(_:stores:within:)`` does.
+    /// It returns once the write is in this node's table. With a log, that works offline, and the write survives a
+    /// crash of the process. Without a log, the first write waits until the node has caught up with another member.
+    /// With `stores`, the call also waits for keepers, as ``confirm(_:stores:within:)`` does. Members read the value
+    /// with ``watch(_:)`` or ``values(_:within:)``.
     ///
-    /// - Throws: ``RequestError`` with `refused` if the table would exceed `size` of ``ValuesConfig``, or if this node may not write.
-    ///   ``DttError`` of the kinds `timeout` (its `isWritten` says whether the write has happened), `tooLarge`, `invalidArgument` and `closed`.
+    /// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
+    /// every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later,
+    /// if the writers' clocks are right.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the key is invalid, or `stores` exceeds 8.
+    ///   - `tooLarge`: the content exceeds 64 KiB.
+    ///   - `timeout`: `limit` has passed. `isWritten` says whether the write has happened.
+    ///   - `bind` with `isSystem`: the log cannot be written, as on a full disk.
+    ///   - `closed`: the topic is closed.
+    ///
+    ///   Or ``RequestError``:
+    ///   - `refused`: the table would exceed `values.size`, or the topic is managed and this node may not write.
+    ///   - `unsupported`: the first write without a log reaches only members of releases without values.
     public func set(_ key: String, _ content: Data, stores: Int? = nil, within limit: Duration = .seconds(30)) async throws {
         try await write(key, content, stores.map { Int64($0) }, limit)
     }
@@ -289,11 +356,23 @@ public final class Topic: Sendable {
         try native { try raw.localValues(filter: filter) }
     }
 
-    /// The values that match a filter: first those that this node has now, and then each change. A deleted key has no content. A slow
-    /// reader skips intermediate values of a key, and always gets the last one. The iteration ends when the topic is closed, and when the
-    /// task is cancelled. `replayed` tells the present values from the changes.
+    /// Follows the retained values whose keys match a filter.
     ///
-    /// - Throws: ``DttError`` of the kinds `invalidArgument` and `closed`.
+    /// In a filter, `+` matches one level of a key, and a final `#` zero or more.
+    ///
+    /// The call returns at once. Iterating the result yields the values that this node has now, and then each change,
+    /// this node's own too, until the topic closes or the task is canceled.
+    ///
+    /// `replayed` tells present values from changes. A deleted key has no content. A slow reader skips intermediate
+    /// values of a key, and always gets the latest. To wait until the node has the other members' values, use
+    /// ``values(_:within:)``.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the filter is invalid, or `values.keys` excludes every key that it could match.
+    ///   - `closed`: the topic is closed.
+    ///
+    ///   Or ``RequestError``:
+    ///   - `refused`: this node was removed from the managed topic.
     public func watch(_ filter: String = "#") throws -> AsyncThrowingStream<Value, any Error> {
         let watch = try native { try raw.watch(filter: filter) }
         // It has no buffer, which would grow with every change while the reader is slow.
@@ -329,13 +408,27 @@ public final class Topic: Sendable {
         try native { try raw.ticket(addresses: addresses) }
     }
 
-    /// A ticket that admits one key to a managed topic, for 1 s to 365 days. The guest gets the name, which has at most 64 bytes and no
-    /// control characters: see `names` of ``AccessList``.
+    /// Creates an invitation: a ticket that admits one key to a managed topic, with a role.
     ///
-    /// This call and the others that invite, grant, remove or collect are for the owner, and for admins that can reach it.
+    /// It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the
+    /// topic's secret. The guest passes it to `Node.join` while the owner is online. ``cancelInvitation(_:)`` revokes
+    /// an unused invitation.
     ///
-    /// - Throws: ``RequestError`` with `refused` if the owner denies it, `notAMember` if it cannot be reached, and `lost` if its answer does
-    ///   not come.
+    /// The owner's clock decides when the invitation expires. The guest gets the `name` in the access list: at most 64
+    /// bytes of UTF-8, without control characters. Only the owner and admins may invite, manage invitations, grant,
+    /// remove others or collect, and those calls fail in the same ways.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the topic is not managed, the name is invalid, or `expires` is not between 1 s and 365
+    ///     days.
+    ///   - `bind` with `isSystem`: the owner's disk is full.
+    ///   - `closed`: the topic is closed.
+    ///
+    ///   Or ``RequestError``:
+    ///   - `refused`: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations
+    ///     are open.
+    ///   - `notAMember`: the owner cannot be reached.
+    ///   - `lost`: the owner's answer did not arrive. Repeating the call is safe.
     public func invite(_ role: AccessRole, expires: Duration = .seconds(86_400), name: String? = nil) async throws -> Ticket {
         try await native { [raw] in try await raw.invite(role: role, expires: expires, name: name, cancel: $0) }
     }

@@ -136,16 +136,57 @@ impl Node {
         Ok(self.sync_report(limit).await?.is_complete())
     }
 
-    /// Sends what is pending and fetches what is missing, on all topics, for at most `limit`. Returns why it has ended.
+    /// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
     ///
-    /// A topic is complete when it has caught up with its neighbors and the reachable keepers, and this node's new messages and values
-    /// are confirmed, as by [`Topic::confirm`] with 0 stores. With `delivery.keepers`, one of those keepers must have stored them. So a
-    /// topic without another member is never complete. A topic of protocol version 1 is complete when it has a neighbor.
+    /// It returns with the outcome `Complete` once the node has caught up with the reachable members, and its new
+    /// messages and values are confirmed. That covers the broadcasts and writes that were begun before the call.
+    /// Otherwise it ends after `limit`, or earlier if it cannot finish. A topic without another member is never
+    /// complete.
     ///
-    /// It covers the broadcasts and writes that were begun before it, but does not wait for their `stores`.
+    /// Call it again after `TimedOut`, `Interrupted` or `KeeperLost`. Do not repeat it blindly: only one call reports
+    /// `MessagesLost`, and the next can be complete without those messages. [`SyncOutcome`] has the other outcomes.
     ///
-    /// Calls may overlap, and a canceled call changes nothing for the others. A paused or suspended node is active meanwhile, and is
-    /// paused or suspended again before the call returns, which adds to `limit`. Fails if the node is closed.
+    /// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or
+    /// check [`SyncReport::keeper_answered`], which says whether one has answered on every topic.
+    ///
+    /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which
+    /// adds to the time limit. Calls may overlap, and a canceled call changes nothing for the others.
+    ///
+    /// # Errors
+    ///
+    /// - `Closed`: the node is closed. An incomplete outcome is no error.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # use std::time::Duration;
+    /// # let testnet = Testnet::new()?;
+    /// # let alice = Node::spawn(testnet.node_config()).await?;
+    /// # let bob = Node::spawn(testnet.node_config()).await?;
+    /// # let folder = std::env::temp_dir().join(format!("dtt-{}", alice.id()));
+    /// # std::fs::create_dir(&folder)?;
+    /// let log = LogConfig::builder().path(Some(folder.join("bob.log"))).build();
+    /// let with_log = JoinOptions::default().config(TopicConfig::builder().log(log).build());
+    /// let _keeper = bob.join("home", "our secret", with_log).await?;
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// hers.broadcast("door open").await?;
+    ///
+    /// let report = loop {
+    ///     let report = alice.sync_report(Duration::from_secs(30)).await?;
+    ///     match report.outcome {
+    ///         SyncOutcome::TimedOut | SyncOutcome::Interrupted | SyncOutcome::KeeperLost => continue,
+    ///         _ => break report,
+    ///     }
+    /// };
+    /// assert_eq!(report.outcome, SyncOutcome::Complete);
+    /// assert!(report.keeper_answered);
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # std::fs::remove_dir_all(folder)?;
+    /// # Ok(()) }
+    /// ```
     pub async fn sync_report(&self, limit: Duration) -> Result<SyncReport> {
         self.run_sync(limit, Reports::Take).await
     }

@@ -25,19 +25,49 @@ use crate::{
 };
 
 impl Node {
-    /// Joins a topic by its name (any bytes) and a secret that its members share (any bytes).
+    /// Joins a topic by its name and a secret that its members share. Both may have any bytes.
     ///
-    /// The option `protocol` decides the version. In version 2, the default, the secret is stretched first,
-    /// which takes some tens of milliseconds: see [`Root::from_secret`](v2::Root::from_secret). A program with many topics joins by tickets
-    /// ([`Node::join_ticket`]), which need no stretching.
+    /// It returns once the topic is open, and the node looks for other members in the background. With
+    /// [`JoinOptions::timeout`], it also waits for a first neighbor, and gives the topic up if none comes, as may
+    /// happen to a topic's first member. Next, call [`Topic::subscribe`] to receive, [`Topic::broadcast`] to publish,
+    /// or [`Topic::joined`] to wait for a neighbor.
     ///
-    /// It returns at once, and the search for neighbors goes on in the background: see [`Topic::joined`]. With
-    /// [`JoinOptions::timeout`] it waits for a first neighbor, and gives the topic up if none comes in time. That
-    /// always happens to the first member of a topic.
+    /// Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A
+    /// wrong secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds,
+    /// which [`Node::join_ticket`] avoids.
     ///
-    /// If the topic is open already with the same secret and rotation, joining gives another handle to it, with the
-    /// options of the first one. Closing the topic closes all of its handles. A version 2 topic can be open with one
-    /// rotation at a time.
+    /// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
+    /// the first call. Closing one handle closes them all.
+    ///
+    /// # Errors
+    ///
+    /// - `InvalidArgument`: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
+    ///   as when another process has it ([`Error::is_log_locked`]).
+    /// - `Timeout`: no neighbor came within the timeout.
+    /// - `System`: no thread can be started, or the stored access list of a managed topic is unusable.
+    /// - `Closed`: the node is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// use dtt_core::{JoinOptions, Node, Testnet};
+    ///
+    /// // A private DHT on loopback. `NodeConfig::default()` uses the public one.
+    /// let testnet = Testnet::new()?;
+    /// let alice = Node::spawn(testnet.node_config()).await?;
+    /// let bob = Node::spawn(testnet.node_config()).await?;
+    ///
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let his = bob.join("home", "our secret", JoinOptions::default()).await?;
+    ///
+    /// hers.joined().await?;
+    /// assert!(hers.neighbors().contains(&bob.id()));
+    ///
+    /// alice.close().await;
+    /// bob.close().await;
+    /// # Ok(()) }
+    /// ```
     pub async fn join(
         &self,
         name: impl Into<Vec<u8>>,
@@ -66,6 +96,9 @@ impl Node {
 
     /// Joins a version 2 topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket at once, and
     /// also looks in the DHT. An invitation is redeemed as by [`Node::accept`]. Otherwise like [`Node::join`].
+    ///
+    /// With an invitation, the call waits until the owner has admitted this node. It fails with `Refused` if the
+    /// invitation is not valid or the node was removed, and with `NotAMember` if the owner cannot be reached.
     pub async fn join_ticket(&self, ticket: &Ticket, options: JoinOptions) -> Result<Topic> {
         let config = self.topic_config(&options)?;
         let keys = v2::TopicKeys::new(ticket.root().clone(), options.rotation.clone());

@@ -21,10 +21,53 @@ use crate::{
 };
 
 impl Topic {
-    /// Makes an invitation that admits one key: see [`crate::Node::accept`]. It expires after 1 s to 365 days, by the owner's clock.
+    /// Creates an invitation: a ticket that admits one key to a managed topic, with a role.
     ///
-    /// This call and the others that change the list or concern invitations are for the owner and for admins. They fail with `REFUSED` if the owner denies the change, with
-    /// `NOT_A_MEMBER` if it cannot be reached, and with `LOST` if its answer does not come. Then they can be repeated.
+    /// It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the
+    /// topic's secret. The guest passes it to [`Node::accept`](crate::Node::accept) while the owner is online.
+    /// [`Topic::cancel_invitation`] revokes an unused invitation.
+    ///
+    /// The owner's clock decides when the invitation expires. Only the owner and admins may invite, manage invitations,
+    /// grant, remove others or collect, and those calls fail in the same ways.
+    ///
+    /// # Errors
+    ///
+    /// - `InvalidArgument`: the topic is not managed, or `expires` is not between 1 s and 365 days.
+    /// - `Refused`: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+    ///   open.
+    /// - `NotAMember`: the owner cannot be reached.
+    /// - `Lost`: the owner's answer did not arrive. Repeating the call is safe.
+    /// - `System`: the owner's disk is full.
+    /// - `Closed`: the topic is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # use std::time::Duration;
+    /// # let testnet = Testnet::new()?;
+    /// # let config = || Testnet::node_config_for(testnet.bootstrap()).secret_key(generate_secret_key()).build();
+    /// # let alice = Node::spawn(config()).await?;
+    /// # let bob = Node::spawn(config()).await?;
+    /// # let folder = std::env::temp_dir().join(format!("dtt-{}", alice.id()));
+    /// # std::fs::create_dir(&folder)?;
+    /// let with_log = |name| {
+    ///     let log = LogConfig::builder().path(Some(folder.join(name))).build();
+    ///     JoinOptions::default().config(TopicConfig::builder().log(log).build())
+    /// };
+    ///
+    /// // Both nodes were started with a `secret_key`.
+    /// let hers = alice.create_topic(with_log("alice.log")).await?;
+    /// let invitation = hers.invite(Role::Writer, Duration::from_secs(3600)).await?;
+    ///
+    /// let his = bob.accept(&invitation, with_log("bob.log")).await?;
+    /// assert_eq!(his.access()?.role(bob.id()), Some(Role::Writer));
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # std::fs::remove_dir_all(folder)?;
+    /// # Ok(()) }
+    /// ```
     pub async fn invite(&self, role: Role, expires: Duration) -> Result<Ticket> {
         self.invite_as(role, expires, None).await
     }

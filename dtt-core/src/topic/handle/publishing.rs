@@ -9,23 +9,53 @@ use super::{Topic, in_time};
 use crate::base::error::{Error, Result};
 
 impl Topic {
-    /// Sends a message to the whole swarm. It takes at most [`Topic::max_message_size`] bytes.
+    /// Publishes a message to all other members.
     ///
-    /// Members receive it in order, each once. If gossip loses it, they fetch it from each other, and a member that comes
-    /// later can do the same (`delivery.log_size`, `delivery.history`). A content of more than 128 KiB is
-    /// fetched by the members, too.
+    /// It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+    /// keep up. To learn that the message has arrived, publish it with [`Topic::post`] instead, and call
+    /// [`Topic::confirm`].
     ///
-    /// With a log, the message survives the death of the process once this has returned, and a loss of power after
-    /// [`Topic::flush`]. The call waits for a slow disk, and fails with `SYSTEM` if the disk is full. Then nothing was sent.
+    /// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+    /// holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins
+    /// within `delivery.recent` (3 s).
     ///
-    /// On a topic of protocol version 1, there is none of that. Without neighbors a message goes nowhere, and a payload that
-    /// was sent within about 90 s before is dropped as a duplicate.
+    /// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
+    /// after [`Topic::flush`] a loss of power. Members download a content above 128 KiB, so confirm it before closing
+    /// the topic.
     ///
-    /// The call waits until the gossip layer takes the message, and the gossip layer waits for the neighbors. So a
-    /// caller that sends in a loop is slowed down to what its neighbors take, and no message is lost on the way to a
-    /// reader that keeps up. The call fails if the gossip layer does not take the message within `broadcast_timeout`.
-    /// On a gossip layer that the program brings ([`crate::AutoDiscoveryGossip`]), a receiver may lose messages that
-    /// come faster than the machine can handle. [`crate::Event::Lagged`] tells the receiver.
+    /// # Errors
+    ///
+    /// - `TooLarge`: the content exceeds [`Topic::max_message_size`].
+    /// - `Timeout`: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk are
+    ///   too slow, or the node is suspended.
+    /// - `Refused`: the topic is managed, and this node may not write.
+    /// - `System`: the log cannot be written, as on a full disk. Nothing was sent.
+    /// - `Closed`: the topic is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # let testnet = Testnet::new()?;
+    /// # let alice = Node::spawn(testnet.node_config()).await?;
+    /// # let bob = Node::spawn(testnet.node_config()).await?;
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let his = bob.join("home", "our secret", JoinOptions::default()).await?;
+    ///
+    /// hers.broadcast("door open").await?;
+    ///
+    /// let mut events = his.subscribe();
+    /// while let Some(event) = events.next().await {
+    ///     if let Event::Received(message) = event {
+    ///         assert_eq!(message.content, "door open");
+    ///         break;
+    ///     }
+    /// }
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # Ok(()) }
+    /// ```
     pub async fn broadcast(&self, content: impl Into<Bytes>) -> Result<()> {
         let limit = self.context().config.timeouts().broadcast_timeout();
         in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;

@@ -18,22 +18,50 @@ use crate::{
 };
 
 impl Topic {
-    /// Asks one member, and waits for the answer of its program. Nobody else can read either.
+    /// Sends a request to one member, and waits for its response. Nobody else can read either.
     ///
-    /// The member need not be a neighbor: if its address is unknown, presence finds it.
+    /// The member answers with a handler ([`Topic::on_request`]), and need not be a neighbor. If any member with a
+    /// handler will do, use [`Topic::request_any`].
     ///
-    /// Request and answer have at most [`Topic::max_message_size`] bytes. A request goes out once:
-    /// if the error is `TIMEOUT`, `LOST` or `CLOSED`, the other program may have got it, and may have acted on it. After the last three
-    /// errors below, it has not got it.
+    /// A request is sent at most once. After `Timeout`, `Lost` or `Closed`, the handler may have acted. After
+    /// `NotAMember`, `Unsupported` or `Busy`, it has not.
     ///
-    /// - `REFUSED`: the other program refuses the request, or has failed. The error says why.
-    /// - `UNSUPPORTED`: the other program takes no requests, is closing the topic, or has a version of dtt that knows none.
-    /// - `NOT_A_MEMBER`: the other node is no member anymore, or cannot be reached.
-    /// - `BUSY`: the other member answers too many requests already.
+    /// # Errors
     ///
-    /// A request that is cut off by the close of its own topic or node fails with `CLOSED`.
+    /// - `Refused`: the handler has refused or failed, or the request is too large for the member.
+    /// - `NotAMember`: the member has left, or cannot be reached.
+    /// - `Unsupported`: the member has no handler, or is closing the topic.
+    /// - `Busy`: the handler has declined, or too many requests are open.
+    /// - `Lost`: the connection or the member's topic closed before the response.
+    /// - `Timeout`: no response came within `limit`.
+    /// - `TooLarge`: the request or the response exceeds [`Topic::max_message_size`].
+    /// - `InvalidArgument`: the member is this node.
+    /// - `Closed`: the topic is closed, or closes meanwhile.
     ///
-    /// Only topics of protocol version 2 have requests.
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # use std::time::Duration;
+    /// # let testnet = Testnet::new()?;
+    /// # let alice = Node::spawn(testnet.node_config()).await?;
+    /// # let bob = Node::spawn(testnet.node_config()).await?;
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let his = bob.join("home", "our secret", JoinOptions::default()).await?;
+    /// his.on_request(|request| async move {
+    ///     if let Err(error) = request.answer(request.content.to_ascii_uppercase()) {
+    ///         eprintln!("no response was sent: {error}");
+    ///     }
+    /// })?;
+    /// hers.joined().await?;
+    ///
+    /// let response = hers.request(bob.id(), "hello", Duration::from_secs(30)).await?;
+    /// assert_eq!(response, "HELLO");
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # Ok(()) }
+    /// ```
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
         let (features, content) = (self.private()?, self.request_content(content.into())?);
         if member == features.control.id() {

@@ -20,17 +20,50 @@ use crate::{
 };
 
 impl Topic {
-    /// Gives a key a new value on every member. The content may have 64 KiB.
+    /// Sets a key's retained value, which replaces the earlier one on every member.
     ///
-    /// A key has 1 to 255 bytes without NUL, `+` or `#`, and `/` separates its levels. The write beats every value of the key that this
-    /// node has seen. Of concurrent writes, the same one wins everywhere: the later one, if the writers' clocks are right.
+    /// It returns once the write is in this node's table. With a log, that works offline, and the write survives a
+    /// crash of the process. Without a log, the first write waits until the node has caught up with another member. To
+    /// wait for keepers too, or to change the time limit of 30 s, use [`Topic::set_with`]. Members read the value with
+    /// [`Topic::watch`] or [`Topic::values`].
     ///
-    /// With a log, the call works offline, and the write is as durable as a message of [`Topic::broadcast`]. Without a log, the first
-    /// write waits until the node has caught up, as [`Topic::values`] does, and fails with `TIMEOUT` if nobody is there after 30 s.
+    /// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
+    /// every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later,
+    /// if the writers' clocks are right. This node's writes take effect on it in the order in which their futures were
+    /// first polled, whatever their keys.
     ///
-    /// This node's writes take effect on it in the order in which their futures were first polled, whatever their keys.
+    /// # Errors
     ///
-    /// Fails with `REFUSED` if the table would grow beyond `values.size`, and on a topic of protocol version 1 with `INVALID_ARGUMENT`.
+    /// - `InvalidArgument`: the key is invalid.
+    /// - `TooLarge`: the content exceeds 64 KiB.
+    /// - `Timeout`: nothing was written within 30 s, as when a node without a log is alone.
+    /// - `Refused`: the table would exceed `values.size`, or the topic is managed and this node may not write.
+    /// - `Unsupported`: the first write without a log reaches only members of releases without values.
+    /// - `System`: the log cannot be written, as on a full disk.
+    /// - `Closed`: the topic is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # use std::time::Duration;
+    /// # let testnet = Testnet::new()?;
+    /// # let alice = Node::spawn(testnet.node_config()).await?;
+    /// # let bob = Node::spawn(testnet.node_config()).await?;
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let his = bob.join("home", "our secret", JoinOptions::default()).await?;
+    /// hers.joined().await?;
+    ///
+    /// hers.set("doors/front", "open").await?;
+    /// hers.set("doors/front", "closed").await?;
+    ///
+    /// let doors = his.values("doors/+", Duration::from_secs(30)).await?;
+    /// assert_eq!(doors["doors/front"].content, Some("closed".into()));
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # Ok(()) }
+    /// ```
     pub async fn set(&self, key: &str, content: impl Into<Bytes>) -> Result<()> {
         self.set_with(key, content, SetOptions::default()).await
     }
@@ -87,12 +120,46 @@ impl Topic {
         Ok(self.open_values()?.matching(&filter))
     }
 
-    /// The values that match a filter: first those that this node has now, in the order of their keys, and then each change, this node's
-    /// own too. A deleted key has no content.
+    /// Follows the retained values whose keys match a filter.
     ///
-    /// A reader that is slow skips intermediate values of a key, and always gets the last one. The watch ends when the topic closes.
+    /// In a filter, `+` matches one level of a key, and a final `#` zero or more.
     ///
-    /// Like [`Topic::values`], it fails with `INVALID_ARGUMENT` if the option `values.keys` excludes every key that could match.
+    /// The call returns at once. [`ValueWatch::next`] yields the values that this node has now, in the order of their
+    /// keys, and then each change, this node's own too, until the topic closes.
+    ///
+    /// [`Value::replayed`] tells present values from changes. A deleted key has no content. A slow reader skips
+    /// intermediate values of a key, and always gets the latest. To wait until the node has the other members' values,
+    /// use [`Topic::values`].
+    ///
+    /// # Errors
+    ///
+    /// - `InvalidArgument`: the filter is invalid, or `values.keys` excludes every key that it could match.
+    /// - `Refused`: this node was removed from the managed topic.
+    /// - `Closed`: the topic is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> anyhow::Result<()> {
+    /// # use dtt_core::*;
+    /// # let testnet = Testnet::new()?;
+    /// # let alice = Node::spawn(testnet.node_config()).await?;
+    /// # let bob = Node::spawn(testnet.node_config()).await?;
+    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let his = bob.join("home", "our secret", JoinOptions::default()).await?;
+    /// hers.joined().await?;
+    ///
+    /// let doors = his.watch("doors/+")?;
+    /// hers.set("lights/hall", "on").await?;
+    /// hers.set("doors/front", "open").await?;
+    ///
+    /// let value = doors.next().await.expect("the topic is open");
+    /// assert_eq!(value.key, "doors/front");
+    /// assert_eq!(value.content, Some("open".into()));
+    /// # alice.close().await;
+    /// # bob.close().await;
+    /// # Ok(()) }
+    /// ```
     pub fn watch(&self, filter: &str) -> Result<ValueWatch> {
         let filter = Filter::parse(filter)?;
         let values = self.open_values()?;

@@ -50,13 +50,16 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     /**
      * Joins a topic by its name and a secret that its members share, both as UTF-8.
      *
-     * The topic is private, unless its option `protocol` is `V1`. The secret of a version 2 topic is stretched first, which
-     * takes some tens of milliseconds.
+     * It returns once the topic is open, and the node looks for other members in the background. With a `timeout`, it
+     * also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's first member.
+     * Next, call [Topic.subscribe] to receive, [Topic.broadcast] to publish, or [Topic.joined] to wait for a neighbor.
      *
-     * It returns at once, and the topic looks for neighbors in the background: see [Topic.joined]. With a [timeout] it
-     * waits for a first neighbor, and closes the topic if none comes. The first member of a topic always runs into this
-     * limit. Joining a topic again with the same secret and an equal rotation returns another handle to it, with the
-     * options of the first call. Closing one handle closes them all.
+     * Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A
+     * wrong secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds,
+     * which joining by a ticket avoids.
+     *
+     * Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
+     * the first call. Closing one handle closes them all.
      *
      * @param config options of this topic; those that are not set have the node's values
      * @param rotation a secret rotation of your own, which all members must use
@@ -64,7 +67,12 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      * @param status see [Topic.setStatus]
      * @param cancelAbandoned see [Topic.onRequest]
      * @param onRequest answers requests once the join has succeeded: see [Topic.onRequest]
-     * @throws DttException `CLOSED`, `TIMEOUT`, `INVALID_ARGUMENT`, `GOSSIP`
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
+     *   as when another process has it (`isLogLocked`).
+     * - `TIMEOUT`: no neighbor came within the timeout.
+     * - `BIND` with `isSystem`: no thread can be started, or the stored access list of a managed topic is unusable.
+     * - `CLOSED`: the node is closed.
      */
     public suspend fun join(
         name: String,
@@ -97,6 +105,9 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     /**
      * Joins a version 2 topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
      * at once, and also looks in the DHT. Otherwise like [join] by name.
+     *
+     * With an invitation, the call waits until the owner has admitted this node. It fails with `REFUSED` if the
+     * invitation is not valid or the node was removed, and with `NOT_A_MEMBER` if the owner cannot be reached.
      */
     public suspend fun join(
         ticket: Ticket,
@@ -170,10 +181,25 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     public suspend fun sync(timeout: Duration): Boolean = syncReport(timeout).outcome == "complete"
 
     /**
-     * Like [sync], but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a retry. Only one
-     * call reports "messages_lost".
+     * Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
      *
-     * @throws DttException `CLOSED`
+     * It returns with the outcome "complete" once the node has caught up with the reachable members, and its new
+     * messages and values are confirmed. That covers the broadcasts and writes that were begun before the call.
+     * Otherwise it ends after [timeout], or earlier if it cannot finish. A topic without another member is never
+     * complete.
+     *
+     * Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+     * "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+     * "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more.
+     *
+     * Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or
+     * check `keeperAnswered`, which says whether one has answered on every topic.
+     *
+     * A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds
+     * to the time limit.
+     *
+     * @throws DttException
+     * - `CLOSED`: the node is closed. An incomplete outcome is no error.
      */
     public suspend fun syncReport(timeout: Duration): SyncReport = native { raw.syncReport(timeout, null) }
 

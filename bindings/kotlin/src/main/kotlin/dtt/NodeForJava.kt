@@ -13,7 +13,21 @@ import kotlin.time.toKotlinDuration
 public sealed class NodeForJava {
     private val node get() = this as Node
 
-    /** Joins a topic by its name and a secret that its members share. With a [timeout], it waits for a first neighbor. */
+    /**
+     * Joins a topic by its name and a secret that its members share, both as UTF-8.
+     *
+     * The future completes once the topic is open, and the node looks for other members in the background. With a
+     * `timeout`, it also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's
+     * first member. Next, call [Topic.subscribe] to receive, [Topic.broadcast] to publish, or [Topic.joined] to wait
+     * for a neighbor. See [Node.join] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `INVALID_ARGUMENT`: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
+     *   as when another process has it (`isLogLocked`).
+     * - `TIMEOUT`: no neighbor came within the timeout.
+     * - `BIND` with `isSystem`: no thread can be started, or the stored access list of a managed topic is unusable.
+     * - `CLOSED`: the node is closed.
+     */
     @SinceKotlin("99.0") @JvmName("join") @JvmOverloads
     public fun joinForJava(
         name: String,
@@ -89,8 +103,17 @@ public sealed class NodeForJava {
     public fun syncForJava(timeout: Duration): CompletableFuture<Boolean> = future { node.sync(timeout.toKotlinDuration()) }
 
     /**
-     * Like `sync`, but says why it ended. The outcomes "timed_out", "interrupted" and "keeper_lost" are worth a retry. Only one
-     * call reports "messages_lost".
+     * Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+     *
+     * The future completes with the outcome "complete" once the node has caught up with the reachable members, and its
+     * new messages and values are confirmed. Otherwise it ends after [timeout], or earlier if it cannot finish. A topic
+     * without another member is never complete.
+     *
+     * Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+     * "messages_lost", and the next can be complete without those messages. See [Node.syncReport] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `CLOSED`: the node is closed. An incomplete outcome is no error.
      */
     @SinceKotlin("99.0") @JvmName("syncReport")
     public fun syncReportForJava(timeout: Duration): CompletableFuture<SyncReport> = future { node.syncReport(timeout.toKotlinDuration()) }

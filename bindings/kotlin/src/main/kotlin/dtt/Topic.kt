@@ -11,9 +11,9 @@ import kotlin.time.Duration.Companion.seconds
 /**
  * A topic that has been joined.
  *
- * Members receive the messages of an author in order, each once. If gossip loses a message, or cannot carry it, they
- * fetch it from each other. On a topic of protocol version 1 there is none of that: without neighbors a message goes
- * nowhere, and an identical payload within about 90 s is dropped.
+ * Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+ * payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+ * calls fail with `INVALID_ARGUMENT`. For [Node.syncReport], such a topic is complete when it has a neighbor.
  */
 public class Topic internal constructor(
     private val raw: RawTopic,
@@ -57,9 +57,26 @@ public class Topic internal constructor(
     public suspend fun joined(limit: Duration? = null): Unit = native { raw.joined(limit, null) }
 
     /**
-     * Sends a message to the whole swarm. Without a neighbor it succeeds, and nobody hears the message: wait for [joined] first.
+     * Publishes a message to all other members.
      *
-     * @throws DttException `TOO_LARGE` (see [maxMessageSize]), `CLOSED`, `TIMEOUT`, `GOSSIP`
+     * It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
+     * keep up. To learn that the message has arrived, publish it with [post] instead, and call [confirm].
+     *
+     * It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+     * holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
+     * `delivery.recent` (3 s).
+     *
+     * Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
+     * after [flush] a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+     *
+     * @throws DttException
+     * - `TOO_LARGE`: the content exceeds [maxMessageSize].
+     * - `TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
+     *   too slow, or the node is suspended.
+     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk. Nothing was sent.
+     * - `CLOSED`: the topic is closed.
+     * @throws RequestException
+     * - `REFUSED`: the topic is managed, and this node may not write.
      */
     public suspend fun broadcast(content: ByteArray): Unit = native { raw.broadcast(content, null) }
 
@@ -75,10 +92,20 @@ public class Topic internal constructor(
     public suspend fun holders(message: MessageId): List<Member> = native { raw.holders(message, null) }
 
     /**
-     * Waits until [stores] other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
-     * member with a log can be reached, until a member has delivered it.
+     * Waits until other members have a message that this node has published. [post] gives its id.
      *
-     * @throws DttException `TIMEOUT` after [limit], `CLOSED`, and `INVALID_ARGUMENT` if this node has not published the message
+     * The argument [stores] counts keepers, which are other members with a log. The call returns once that many are
+     * connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If
+     * the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept
+     * the message, for a member without a log to deliver it. Leaves confirm nothing.
+     *
+     * To wait for all of this node's new messages, use [Node.syncReport].
+     *
+     * @throws DttException
+     * - `TIMEOUT`: too few confirmations came within [limit]. The message may still arrive, and the call can be
+     *   repeated.
+     * - `INVALID_ARGUMENT`: [stores] exceeds 8, or this node has not published the message.
+     * - `CLOSED`: the topic is closed.
      */
     public suspend fun confirm(message: MessageId, stores: Int = 1, limit: Duration = 30.seconds): Unit =
         native { raw.confirm(message, stores.toLong(), limit, null) }
@@ -93,11 +120,25 @@ public class Topic internal constructor(
     public suspend fun broadcastNeighbors(content: ByteArray): Unit = native { raw.broadcastNeighbors(content, null) }
 
     /**
-     * Asks one member, neighbor or not, and returns what its program answers: see [onRequest]. Nobody else can read either. Both have
-     * at most [maxMessageSize] bytes. A request goes out once: after a `TIMEOUT` or `LOST`, the other program may have got it.
+     * Sends a request to one member, and waits for its response. Nobody else can read either.
      *
-     * @throws RequestException the member does not answer, and its `failure` says why
-     * @throws DttException `TIMEOUT` after [limit], `TOO_LARGE`, `CLOSED`, and `INVALID_ARGUMENT` on a topic of protocol version 1
+     * The member answers with a handler ([onRequest]), and need not be a neighbor. If any member with a handler will
+     * do, use [requestAny].
+     *
+     * A request is sent at most once. After `TIMEOUT`, `LOST` or `CLOSED`, the handler may have acted. After
+     * `NOT_A_MEMBER`, `UNSUPPORTED` or `BUSY`, it has not.
+     *
+     * @throws DttException
+     * - `TIMEOUT`: no response came within [limit].
+     * - `TOO_LARGE`: the request or the response exceeds [maxMessageSize].
+     * - `INVALID_ARGUMENT`: the id is invalid, or is this node's own.
+     * - `CLOSED`: the topic is closed, or closes meanwhile.
+     * @throws RequestException
+     * - `REFUSED`: the handler has refused or failed, or the request is too large for the member.
+     * - `NOT_A_MEMBER`: the member has left, or cannot be reached.
+     * - `UNSUPPORTED`: the member has no handler, or is closing the topic.
+     * - `BUSY`: the handler has declined, or too many requests are open.
+     * - `LOST`: the connection or the member's topic closed before the response.
      */
     public suspend fun request(member: NodeId, content: ByteArray, limit: Duration = 30.seconds): ByteArray =
         native { raw.request(member, content, limit, null) }
@@ -164,14 +205,25 @@ public class Topic internal constructor(
     }
 
     /**
-     * Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, `+` or `#`, and a slash
-     * separates its levels. Of concurrent writes on several members, the same one wins everywhere.
+     * Sets a key's retained value, which replaces the earlier one on every member.
      *
-     * With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. With [stores],
-     * it also waits until so many keepers have the write, as [confirm] does.
+     * It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash
+     * of the process. Without a log, the first write waits until the node has caught up with another member. With
+     * [stores], the call also waits for keepers, as [confirm] does. Members read the value with [watch] or [values].
      *
-     * @throws RequestException `REFUSED` if the table would exceed `size` of [ValuesConfig], or if this node may not write
-     * @throws DttException `TIMEOUT`, whose `isWritten` says whether the write has happened, `TOO_LARGE`, `INVALID_ARGUMENT`, `CLOSED`
+     * A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
+     * every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if
+     * the writers' clocks are right.
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the key is invalid, or [stores] exceeds 8.
+     * - `TOO_LARGE`: the content exceeds 64 KiB.
+     * - `TIMEOUT`: [limit] has passed. `isWritten` says whether the write has happened.
+     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk.
+     * - `CLOSED`: the topic is closed.
+     * @throws RequestException
+     * - `REFUSED`: the table would exceed `values.size`, or the topic is managed and this node may not write.
+     * - `UNSUPPORTED`: the first write without a log reaches only members of releases without values.
      */
     public suspend fun set(key: String, content: ByteArray, stores: Int? = null, limit: Duration = 30.seconds): Unit =
         native { raw.writeValue(wellFormed("key", key), content, stores?.toLong(), limit, null) }
@@ -206,11 +258,22 @@ public class Topic internal constructor(
         native { raw.localValues(wellFormed("filter", filter)) }.associateBy { it.key }
 
     /**
-     * The values that match a filter. Each collection begins with those that this node has now, goes on with each change, and ends when
-     * the topic is closed. A deleted key has no content. A slow collector skips intermediate values of a key, and always gets the last one.
-     * [Value.replayed] tells the present values from the changes.
+     * Follows the retained values whose keys match a filter.
      *
-     * @throws DttException `INVALID_ARGUMENT`, `CLOSED`
+     * In a filter, `+` matches one level of a key, and a final `#` zero or more.
+     *
+     * The call returns at once. Each collection yields the values that this node has now, and then each change, this
+     * node's own too, until the topic closes. Errors are thrown when the flow is collected.
+     *
+     * [Value.replayed] tells present values from changes. A deleted key has no content. A slow reader skips
+     * intermediate values of a key, and always gets the latest. To wait until the node has the other members' values,
+     * use [values].
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the filter is invalid, or `values.keys` excludes every key that it could match.
+     * - `CLOSED`: the topic is closed.
+     * @throws RequestException
+     * - `REFUSED`: this node was removed from the managed topic.
      */
     public fun watch(filter: String = "#"): Flow<Value> = flow { follow(openWatch(filter)) { emit(it) } }
 
@@ -244,12 +307,26 @@ public class Topic internal constructor(
     public fun ticket(addresses: Boolean = false): Ticket = native { raw.ticket(addresses) }
 
     /**
-     * A ticket that admits one key to a managed topic, for 1 s to 365 days. The guest gets the [name], which has at most 64 bytes and no
-     * control characters: see [AccessList.names].
+     * Creates an invitation: a ticket that admits one key to a managed topic, with a role.
      *
-     * This call and the others that invite, grant, remove or collect are for the owner, and for admins that can reach it.
+     * It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the
+     * topic's secret. The guest passes it to [Node.join] while the owner is online. [cancelInvitation] revokes an
+     * unused invitation.
      *
-     * @throws RequestException `REFUSED` if the owner denies it, `NOT_A_MEMBER` if it cannot be reached, `LOST` if its answer does not come
+     * The owner's clock decides when the invitation expires. The guest gets the `name` in the access list: at most 64
+     * bytes of UTF-8, without control characters. Only the owner and admins may invite, manage invitations, grant,
+     * remove others or collect, and those calls fail in the same ways.
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the topic is not managed, the name is invalid, or `expires` is not between 1 s and 365
+     *   days.
+     * - `BIND` with `isSystem`: the owner's disk is full.
+     * - `CLOSED`: the topic is closed.
+     * @throws RequestException
+     * - `REFUSED`: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+     *   open.
+     * - `NOT_A_MEMBER`: the owner cannot be reached.
+     * - `LOST`: the owner's answer did not arrive. Repeating the call is safe.
      */
     public suspend fun invite(role: AccessRole, expires: Duration = 1.days, name: String? = null): Ticket =
         native { raw.invite(role, expires, name?.let { wellFormed("name", it) }, null) }
@@ -315,30 +392,41 @@ public class Topic internal constructor(
     }
 
     /**
-     * A subscriber's own queue of events. It collects events until it is closed, even if nobody reads it, so reading
-     * can pause without losing anything. Close it when you no longer need it. Otherwise it stays until the garbage
-     * collector finds it.
+     * Creates a subscriber with its own event queue.
      *
-     * The first queue of a topic from [Node.join], taken here or by [events], has collected events since joining. Until
-     * it is taken, it keeps the last 4 MiB of messages. Each further queue begins with the present state and neighbors.
-     * A queue keeps the topic and its node open.
+     * It returns at once. Collect the result as a flow, or call its `next`. Close it afterward: until then, or until it
+     * is garbage collected, it keeps the topic and its node open. When the topic closes, the queue ends after the
+     * events in it.
      *
-     * @throws DttException `CLOSED`
+     * The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+     * further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+     *
+     * A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets
+     * [Event.Lagged]. To resume after a restart, use [subscribeAfter].
+     *
+     * @throws DttException
+     * - `CLOSED`: the topic is closed.
      */
     @Throws(DttException::class)
     public fun subscribe(): Events = Events(native { raw.subscribe() })
 
     /**
-     * A queue that goes on where the program stopped, on a topic with a log ([LogConfig]). First it has every message after a cursor,
-     * which is [Message.cursor] of the last message that the program has dealt with, or 0 for all. Then it has what comes.
+     * Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
      *
-     * Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as
-     * a member still has it, and so do this node's own messages. A reader that is slow misses only what the log
-     * trims before it is read, which is reported. If the program ends between
-     * dealing with a message and saving its cursor, it gets that message again. [Event.HistoryEnd] comes when everything has come that
-     * was said before this node joined.
+     * It returns at once. Pass the [Message.cursor] of the last message that the program has handled, or 0 for the
+     * whole log.
      *
-     * @throws DttException `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     * Each message comes once, and an author's messages come in order. They include this node's own, and those
+     * published while it was away, if a member still holds them. [Event.HistoryEnd] says that the node has caught up,
+     * and never comes while it is alone. Messages that the log has trimmed unread are reported as [Event.Missed] or
+     * [Event.Lagged]. A cursor that the log does not know gives [Event.Lagged], and then the whole log.
+     *
+     * Save the cursor after handling each message. A program that ends in between gets that message again. To stop at
+     * the end of the log, use [storedAfter].
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the topic has no log (`log.path`).
+     * - `CLOSED`: the topic is closed.
      */
     public fun subscribeAfter(cursor: ULong): Events = Events(native { raw.subscribeAfter(cursor) })
 

@@ -16,7 +16,25 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("joined") @JvmOverloads
     public fun joinedForJava(limit: Duration? = null): CompletableFuture<Void?> = done { topic.joined(limit?.toKotlinDuration()) }
 
-    /** Sends a message to the whole swarm. Without a neighbor it succeeds, and nobody hears the message: wait for `joined` first. */
+    /**
+     * Publishes a message to all other members.
+     *
+     * The future completes once the message is queued and, with a log, stored. It waits while the neighbors or the disk
+     * cannot keep up. To learn that the message has arrived, publish it with `post` instead, and call `confirm`.
+     *
+     * It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+     * holds it. See [Topic.broadcast] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `TOO_LARGE`: the content exceeds `maxMessageSize`.
+     * - `TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
+     *   too slow, or the node is suspended.
+     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk. Nothing was sent.
+     * - `CLOSED`: the topic is closed.
+     *
+     * The future fails with a [RequestException] for:
+     * - `REFUSED`: the topic is managed, and this node may not write.
+     */
     @SinceKotlin("99.0") @JvmName("broadcast")
     public fun broadcastForJava(content: ByteArray): CompletableFuture<Void?> = done { topic.broadcast(content) }
 
@@ -36,12 +54,46 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("holders")
     public fun holdersForJava(message: MessageId): CompletableFuture<List<Member>> = future { topic.holders(message) }
 
-    /** Waits until other members have stored a message of this node, by default one and for 30 s at most: see [Topic.confirm]. */
+    /**
+     * Waits until other members have a message that this node has published. `post` gives its id.
+     *
+     * The argument [stores], 1 by default, counts keepers, which are other members with a log. The future completes
+     * once that many are connected and have stored the message. If the topic may have no keeper, pass 0: the call then
+     * waits for one keeper or, if no reachable keeper would accept the message, for a member without a log to deliver
+     * it.
+     *
+     * The default [limit] is 30 s. To wait for all of this node's new messages, use [Node.syncReport]. See
+     * [Topic.confirm] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `TIMEOUT`: too few confirmations came within [limit]. The message may still arrive, and the call can be
+     *   repeated.
+     * - `INVALID_ARGUMENT`: [stores] exceeds 8, or this node has not published the message.
+     * - `CLOSED`: the topic is closed.
+     */
     @SinceKotlin("99.0") @JvmName("confirm") @JvmOverloads
     public fun confirmForJava(message: MessageId, stores: Int = 1, limit: Duration = Duration.ofSeconds(30)): CompletableFuture<Void?> =
         done { topic.confirm(message, stores, limit.toKotlinDuration()) }
 
-    /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
+    /**
+     * Creates an invitation: a ticket that admits one key to a managed topic, with a role.
+     *
+     * The future completes once the owner has stored the invitation. Send it to the guest privately, since it contains
+     * the topic's secret. The guest passes it to [Node.join] while the owner is online. `cancelInvitation` revokes an
+     * unused invitation. The default of `expires` is one day. See [Topic.invite] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `INVALID_ARGUMENT`: the topic is not managed, the name is invalid, or `expires` is not between 1 s and 365
+     *   days.
+     * - `BIND` with `isSystem`: the owner's disk is full.
+     * - `CLOSED`: the topic is closed.
+     *
+     * The future fails with a [RequestException] for:
+     * - `REFUSED`: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+     *   open.
+     * - `NOT_A_MEMBER`: the owner cannot be reached.
+     * - `LOST`: the owner's answer did not arrive. Repeating the call is safe.
+     */
     @SinceKotlin("99.0") @JvmName("invite") @JvmOverloads
     public fun inviteForJava(role: AccessRole, expires: Duration = Duration.ofDays(1), name: String? = null): CompletableFuture<Ticket> =
         future { topic.invite(role, expires.toKotlinDuration(), name) }
@@ -84,7 +136,28 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("accessAfter")
     public fun accessAfterForJava(version: Long): CompletableFuture<AccessList> = future { topic.accessAfter(version.toULong()) }
 
-    /** Asks one member, neighbor or not, for 30 s at most. The future fails with a [RequestException] if the member does not answer. */
+    /**
+     * Sends a request to one member, and waits for its response. Nobody else can read either.
+     *
+     * The member answers with a handler (`onRequest`), and need not be a neighbor. If any member with a handler will
+     * do, use `requestAny`. The default [limit] is 30 s.
+     *
+     * A request is sent at most once. After `TIMEOUT`, `LOST` or `CLOSED`, the handler may have acted. After
+     * `NOT_A_MEMBER`, `UNSUPPORTED` or `BUSY`, it has not. See [Topic.request] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `TIMEOUT`: no response came within [limit].
+     * - `TOO_LARGE`: the request or the response exceeds `maxMessageSize`.
+     * - `INVALID_ARGUMENT`: the id is invalid, or is this node's own.
+     * - `CLOSED`: the topic is closed, or closes meanwhile.
+     *
+     * The future fails with a [RequestException] for:
+     * - `REFUSED`: the handler has refused or failed, or the request is too large for the member.
+     * - `NOT_A_MEMBER`: the member has left, or cannot be reached.
+     * - `UNSUPPORTED`: the member has no handler, or is closing the topic.
+     * - `BUSY`: the handler has declined, or too many requests are open.
+     * - `LOST`: the connection or the member's topic closed before the response.
+     */
     @SinceKotlin("99.0") @JvmName("request") @JvmOverloads
     public fun requestForJava(member: NodeId, content: ByteArray, limit: Duration = REQUEST): CompletableFuture<ByteArray> =
         future { topic.request(member, content, limit.toKotlinDuration()) }
@@ -142,7 +215,25 @@ public sealed class TopicForJava {
         return AutoCloseable { telling.cancel() }
     }
 
-    /** Gives a key a new value on every member. With [stores], it also waits for so many keepers: see [Topic.set]. */
+    /**
+     * Sets a key's retained value, which replaces the earlier one on every member.
+     *
+     * The future completes once the write is in this node's table. With a log, that works offline, and the write
+     * survives a crash of the process. Without a log, the first write waits until the node has caught up with another
+     * member. With [stores], the call also waits for keepers, as `confirm` does. The default [limit] is 30 s. Members
+     * read the value with `watch` or `values`. See [Topic.set] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `INVALID_ARGUMENT`: the key is invalid, or [stores] exceeds 8.
+     * - `TOO_LARGE`: the content exceeds 64 KiB.
+     * - `TIMEOUT`: [limit] has passed. `isWritten` says whether the write has happened.
+     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk.
+     * - `CLOSED`: the topic is closed.
+     *
+     * The future fails with a [RequestException] for:
+     * - `REFUSED`: the table would exceed `values.size`, or the topic is managed and this node may not write.
+     * - `UNSUPPORTED`: the first write without a log reaches only members of releases without values.
+     */
     @SinceKotlin("99.0") @JvmName("set") @JvmOverloads
     public fun setForJava(key: String, content: ByteArray, stores: Int? = null, limit: Duration = REQUEST): CompletableFuture<Void?> =
         done { topic.set(key, content, stores, limit.toKotlinDuration()) }
@@ -163,8 +254,23 @@ public sealed class TopicForJava {
         future { topic.values(filter, limit.toKotlinDuration()) }
 
     /**
-     * Hands over the present values that match a filter, and then each change, until the topic or the result is closed. One call comes
-     * at a time, and it may block. What it throws goes to the thread's handler of uncaught exceptions.
+     * Follows the retained values whose keys match a filter.
+     *
+     * In a filter, `+` matches one level of a key, and a final `#` zero or more.
+     *
+     * The call returns at once. The consumer gets the values that this node has now, and then each change, this node's
+     * own too, until the topic or the result is closed. One call comes at a time, and it may block. What it throws goes
+     * to the thread's handler of uncaught exceptions.
+     *
+     * A slow reader skips intermediate values of a key, and always gets the latest. To wait until the node has the
+     * other members' values, use `values`. See [Topic.watch] for the details.
+     *
+     * It throws a [DttException] for:
+     * - `INVALID_ARGUMENT`: the filter is invalid, or `values.keys` excludes every key that it could match.
+     * - `CLOSED`: the topic is closed.
+     *
+     * It throws a [RequestException] for:
+     * - `REFUSED`: this node was removed from the managed topic.
      */
     @SinceKotlin("99.0") @JvmName("watch") @Throws(DttException::class)
     public fun watchForJava(filter: String, consumer: Consumer<Value>): AutoCloseable {
@@ -182,7 +288,19 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("onEvent") @Throws(DttException::class)
     public fun onEventForJava(consumer: Consumer<Event>): AutoCloseable = topic.listen { event -> consumer.accept(event) }
 
-    /** A queue that goes on behind a cursor, on a topic with a log. 0 stands for all messages. */
+    /**
+     * Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
+     *
+     * It returns at once. Pass the [Message.cursor] of the last message that the program has handled, or 0 for the
+     * whole log.
+     *
+     * Save the cursor after handling each message. A program that ends in between gets that message again. To stop at
+     * the end of the log, use `storedAfter`. See [Topic.subscribeAfter] for the details.
+     *
+     * It throws a [DttException] for:
+     * - `INVALID_ARGUMENT`: the topic has no log (`log.path`).
+     * - `CLOSED`: the topic is closed.
+     */
     @SinceKotlin("99.0") @JvmName("subscribeAfter") @Throws(DttException::class)
     public fun subscribeAfterForJava(cursor: Long): Events = topic.subscribeAfter(cursor.toULong())
 
