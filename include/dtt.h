@@ -3,6 +3,16 @@
  *
  * This header is the manual. docs/languages/c.md explains the ideas and has complete programs.
  *
+ * Constants and types come first. The functions begin at dtt_node_spawn, in this order:
+ *
+ * - a first program: nodes, topics, events and errors
+ * - options and tickets
+ * - confirmations, logs and retained values
+ * - presence and requests
+ * - managed topics
+ * - changing a secret
+ * - utilities: calls that do not block, ids and keys, logging, the testnet and the version
+ *
  * For every function:
  *
  * - It may be called from any thread, at any time, by several threads at once, unless it says otherwise. Only a free must
@@ -44,15 +54,6 @@
 /* The search for a member has no limit of its own: dtt_topic_request_any_with. */
 #define DTT_WAIT_WITHIN_TIMEOUT (UINT64_MAX - 1)
 
-// The bytes of a topic id and of a node's id.
-#define DTT_ID_LEN 32
-
-// The bytes of a secret key.
-#define DTT_KEY_LEN 32
-
-// The bytes of a DHT target.
-#define DTT_TARGET_LEN 20
-
 // dtt_node_path: the node has no connection to the peer.
 #define DTT_PATH_NONE 0
 
@@ -62,14 +63,17 @@
 // dtt_node_path: the packets go through a relay or another member.
 #define DTT_PATH_RELAYED 2
 
-// How many places this header knows for dtt_topic_stats.
-#define DTT_TOPIC_STATS 49
-
-// How many places this header knows for dtt_node_stats and dtt_topic_dht_health.
-#define DTT_NODE_STATS 13
-
 // As `stores` of dtt_topic_set and dtt_topic_delete: the call waits for no other member to have the write.
 #define DTT_NO_STORES -1
+
+// The bytes of a topic id and of a node's id.
+#define DTT_ID_LEN 32
+
+// The bytes of a secret key.
+#define DTT_KEY_LEN 32
+
+// The bytes of a DHT target.
+#define DTT_TARGET_LEN 20
 
 // The version of this header.
 #define DTT_VERSION_MAJOR 0
@@ -83,6 +87,12 @@
 // The version of the ABI, which is also in the library's soname. As long as it stays the same, functions, numbers and
 // options are only added.
 #define DTT_ABI_VERSION 0
+
+// How many places this header knows for dtt_topic_stats.
+#define DTT_TOPIC_STATS 49
+
+// How many places this header knows for dtt_node_stats and dtt_topic_dht_health.
+#define DTT_NODE_STATS 13
 
 // The result of a call. The numbers never change their meaning. Later versions may have more, so treat an unknown
 // number as a failure.
@@ -154,6 +164,29 @@ typedef int32_t dtt_status_t;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
+// The state of a topic.
+enum dtt_state_t
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // It is closed. This is also the answer if the argument is not a topic, or not an event with a state.
+    DTT_STATE_CLOSED = 0,
+    // It looks for a first neighbor.
+    DTT_STATE_LOOKING_UP = 1,
+    // It has a neighbor.
+    DTT_STATE_JOINED = 2,
+    // Its last neighbor has gone, and it looks for another one.
+    DTT_STATE_ALONE = 3,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum dtt_state_t dtt_state_t;
+#else
+typedef int32_t dtt_state_t;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
 // The kinds of events. Later versions may have more: ignore kinds that you do not know.
 enum dtt_event_kind_t
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
@@ -201,29 +234,6 @@ enum dtt_event_kind_t
 typedef enum dtt_event_kind_t dtt_event_kind_t;
 #else
 typedef int32_t dtt_event_kind_t;
-#endif // __STDC_VERSION__ >= 202311L
-#endif // __cplusplus
-
-// The state of a topic.
-enum dtt_state_t
-#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-  : int32_t
-#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
- {
-    // It is closed. This is also the answer if the argument is not a topic, or not an event with a state.
-    DTT_STATE_CLOSED = 0,
-    // It looks for a first neighbor.
-    DTT_STATE_LOOKING_UP = 1,
-    // It has a neighbor.
-    DTT_STATE_JOINED = 2,
-    // Its last neighbor has gone, and it looks for another one.
-    DTT_STATE_ALONE = 3,
-};
-#ifndef __cplusplus
-#if __STDC_VERSION__ >= 202311L
-typedef enum dtt_state_t dtt_state_t;
-#else
-typedef int32_t dtt_state_t;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
@@ -586,6 +596,10 @@ typedef struct dtt_schedule_t dtt_schedule_t;
 typedef struct dtt_testnet_t dtt_testnet_t;
 
 // A topic that has been joined. It stays open until all of its handles and event queues are freed.
+//
+// Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
+// payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
+// calls fail with DTT_INVALID_ARGUMENT. For dtt_node_sync_report, such a topic is complete when it has a neighbor.
 typedef struct dtt_topic_t dtt_topic_t;
 
 // The value of one key in a topic's table. It never changes, and any thread may read it.
@@ -597,18 +611,14 @@ typedef struct dtt_values_t dtt_values_t;
 // The present values that match a filter, and then their changes: dtt_topic_watch. It keeps its topic open until it is closed or freed.
 typedef struct dtt_watch_t dtt_watch_t;
 
-// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It runs
-// on a thread of the library. It must be quick, must not throw, and must not call dtt functions.
-typedef void (*dtt_call_callback_t)(void *userdata);
-
-// The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
-// It may be NULL. It is not called for what the library itself closes when the process exits.
-typedef void (*dtt_destructor_t)(void *userdata);
-
 // The library calls this function for each event of a queue, one at a time and in order. It may use another thread of
 // its own each time. The event is valid until the callback returns. The callback may block, and may call any dtt
 // function, also those that close and free. It must not throw.
 typedef void (*dtt_event_callback_t)(void *userdata, const dtt_event_t *event);
+
+// The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
+// It may be NULL. It is not called for what the library itself closes when the process exits.
+typedef void (*dtt_destructor_t)(void *userdata);
 
 // Derives the 32-byte encryption seed of a topic's records for one minute (unix time / 60), from the topic's id (32
 // bytes) and the hash of its secret (32 bytes), and writes it to `seed`. All members must derive the same seed.
@@ -630,6 +640,10 @@ typedef void (*dtt_rotation_t)(void *userdata,
 // its own, so several run at once. It may block, and may call any dtt function, also those that close and free. It must not throw.
 typedef void (*dtt_request_callback_t)(void *userdata, dtt_request_t *request);
 
+// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It runs
+// on a thread of the library. It must be quick, must not throw, and must not call dtt functions.
+typedef void (*dtt_call_callback_t)(void *userdata);
+
 // The library calls this function for each log line, with its level (one of dtt_log_level_t), where it comes from
 // ("dtt::topic" for example), and the text. Both are UTF-8 and valid during the call. Several threads may call at
 // once. The function must be quick, must not throw, and must not call dtt functions that take a node, a topic, an
@@ -640,182 +654,366 @@ typedef void (*dtt_log_callback_t)(void *userdata, int32_t level, const char *ta
 extern "C" {
 #endif // __cplusplus
 
-// The ticket of a new managed topic, which only the node with the id `owner` and those that it admits can join. Each needs a secret key of
-// its own, and `log.path` or `state_dir`; the owner needs `log.path`. Free it with dtt_string_free.
-dtt_status_t dtt_ticket_managed(const uint8_t *owner,
-                                size_t owner_len,
-                                char **out,
-                                dtt_error_t **error);
+// Starts a node. `config` may be NULL for the defaults, and may be freed right after the call. The call returns when
+// the sockets are bound. The DHT and the relay connection open in the background. Free the node with dtt_node_free.
+// Any thread. The call usually takes a moment, but it has no limit: it waits until the system has opened sockets and
+// started threads. DTT_OK, DTT_INVALID_ARGUMENT, DTT_BIND, DTT_SYSTEM, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_spawn(const dtt_config_t *config, dtt_node_t **out, dtt_error_t **error);
 
-// Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
-// Free it with dtt_string_free.
+// Joins a topic by its name and a secret that its members share. Both may have any bytes, and are copied. `options`
+// may be NULL.
 //
-// The functions that invite, grant, remove or collect, and those for invitations, are for the owner and admins. They give DTT_REFUSED if
-// the owner denies the change, DTT_NOT_A_MEMBER if it cannot be reached, and DTT_LOST if its answer does not come.
-dtt_status_t dtt_topic_invite(dtt_topic_t *topic,
-                              int32_t role,
-                              uint64_t expires_ms,
-                              char **out,
-                              dtt_error_t **error);
+// It returns once the topic is open, and the node looks for other members in the background. With
+// dtt_join_options_set_timeout_ms, it also waits for a first neighbor, and gives the topic up if none comes, as may
+// happen to a topic's first member. Next, call dtt_topic_subscribe to receive, dtt_topic_broadcast to publish, or
+// dtt_topic_wait_joined to wait for a neighbor.
+//
+// Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A wrong
+// secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
+// dtt_node_join_ticket avoids.
+//
+// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the
+// first call. Closing one handle closes them all. Free each with dtt_topic_free.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
+//   as when another process has it (dtt_error_is_log_locked).
+// - DTT_TIMEOUT: no neighbor came within the timeout.
+// - DTT_SYSTEM: no thread can be started, or the stored access list of a managed topic is unusable.
+// - DTT_CLOSED: the node is closed.
+// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_node_join(dtt_node_t *node,
+                           const uint8_t *name,
+                           size_t name_len,
+                           const uint8_t *secret,
+                           size_t secret_len,
+                           const dtt_join_options_t *options,
+                           dtt_topic_t **out,
+                           dtt_error_t **error);
 
-// Like dtt_topic_invite, and the guest gets a name of at most 64 bytes, without control characters: see dtt_topic_names.
-dtt_status_t dtt_topic_invite_named(dtt_topic_t *topic,
-                                    int32_t role,
-                                    uint64_t expires_ms,
-                                    const char *name,
-                                    char **out,
-                                    dtt_error_t **error);
+// Joins a version 2 topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
+// nodes, the topic dials them at once and also looks in the DHT. Otherwise like dtt_node_join. It can also return
+// DTT_BAD_UTF8.
+//
+// With an invitation, the call waits until the owner has admitted this node. It fails with DTT_REFUSED if the
+// invitation is not valid or the node was removed, and with DTT_NOT_A_MEMBER if the owner cannot be reached.
+dtt_status_t dtt_node_join_ticket(dtt_node_t *node,
+                                  const char *ticket,
+                                  const dtt_join_options_t *options,
+                                  dtt_topic_t **out,
+                                  dtt_error_t **error);
 
-// Revokes an invitation. Fails if it has been used.
-dtt_status_t dtt_topic_cancel_invitation(dtt_topic_t *topic, const char *ticket, dtt_error_t **error);
-
-// Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
-dtt_status_t dtt_topic_grant(dtt_topic_t *topic, const uint8_t *ids, size_t count, int32_t role, dtt_error_t **error);
-
-// Like dtt_topic_grant, and each key gets a name as in dtt_topic_invite_named. An empty name deletes the present one.
-dtt_status_t dtt_topic_grant_named(dtt_topic_t *topic,
-                                   const uint8_t *ids,
-                                   size_t count,
-                                   int32_t role,
-                                   const char *name,
-                                   dtt_error_t **error);
-
-// Removes a key for good. Nothing that this node publishes afterward reaches it. A member leaves by removing its own key.
-dtt_status_t dtt_topic_remove(dtt_topic_t *topic,
+// Joins a topic of protocol version 1 by its id (DTT_ID_LEN bytes), whatever the option `protocol` says. Otherwise like
+// dtt_node_join.
+dtt_status_t dtt_node_join_id(dtt_node_t *node,
                               const uint8_t *id,
                               size_t id_len,
+                              const uint8_t *secret,
+                              size_t secret_len,
+                              const dtt_join_options_t *options,
+                              dtt_topic_t **out,
                               dtt_error_t **error);
 
-// Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
-dtt_status_t dtt_topic_remove_stolen(dtt_topic_t *topic, const uint8_t *id, size_t id_len, dtt_error_t **error);
-
-// The access list, with the owner first: up to `capacity` ids of DTT_ID_LEN bytes each, and as many dtt_role_t of one byte. `count` gets
-// the length of the whole list. `has_conflict` gets 1 while the owner has yet to merge lists that contradict each other.
+// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
+// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
+// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
 //
-// When this node learns that it was removed, the topic closes, and this gives DTT_REFUSED.
-dtt_status_t dtt_topic_access(const dtt_topic_t *topic,
-                              uint8_t *ids,
-                              uint8_t *roles,
-                              size_t capacity,
-                              size_t *count,
-                              uint64_t *version,
-                              int *has_conflict,
-                              dtt_error_t **error);
+// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
+// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_sync(const dtt_node_t *node,
+                           uint64_t timeout_ms,
+                           dtt_error_t **error);
 
-// Waits for an access list with a higher version. Gives DTT_TIMEOUT, DTT_CLOSED, or DTT_REFUSED once this node was removed.
-dtt_status_t dtt_topic_wait_access(dtt_topic_t *topic,
-                                   uint64_t version,
-                                   uint64_t timeout_ms,
-                                   dtt_error_t **error);
+// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+//
+// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new messages
+// and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise it ends
+// after `timeout_ms` (which may be DTT_FOREVER), or earlier if it cannot finish. A topic without another member is
+// never complete.
+//
+// Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+// "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+// "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more. Free `outcome` with
+// dtt_string_free.
+//
+// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or check
+// `keeper_answered`, which says whether one has answered on every topic.
+//
+// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
+// the time limit.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_CLOSED: the node is closed. An incomplete outcome is no error.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_node_sync_report(const dtt_node_t *node,
+                                  uint64_t timeout_ms,
+                                  char **outcome,
+                                  bool *keeper_answered,
+                                  dtt_error_t **error);
 
-// Makes a dtt_call_t. Free it with dtt_call_free. Any thread. DTT_OK, DTT_NULL.
-dtt_status_t dtt_call_new(dtt_call_t **out, dtt_error_t **error);
-
-// Makes functions on this thread return DTT_EMPTY instead of waiting, until the thread calls this with NULL. Any thread. DTT_OK,
-// DTT_BAD_HANDLE.
-dtt_status_t dtt_call_enter(dtt_call_t *call,
+// Closes the node and all its topics, and tells the peers. Calls that wait for an event or for a neighbor return
+// DTT_CLOSED, and so do further calls. Events in the queues can still be received. Closing frees the node's ports.
+//
+// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
+// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
+// one begins. The call also waits until the logs are closed, however long the disk takes.
+// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
+// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
+dtt_status_t dtt_node_close(dtt_node_t *node,
                             dtt_error_t **error);
 
-#if !defined(_WIN32)
-// A descriptor that is readable when a function that has returned DTT_EMPTY should be called again. Sometimes that is too early, and
-// it returns DTT_EMPTY once more. It is not readable while no call is pending.
-//
-// Otherwise like dtt_events_fd: the descriptor belongs to the dtt_call_t, and each call returns the
-// same one. Any thread. DTT_OK, DTT_SYSTEM (no descriptor is left), DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_call_fd(dtt_call_t *call,
-                         int *out,
-                         dtt_error_t **error);
-#endif
+// dtt_node_close for an event loop: see dtt_topic_close_async.
+dtt_status_t dtt_node_close_async(dtt_node_t *node, dtt_error_t **error);
 
-// Makes the library call a function whenever the descriptor of dtt_call_fd would become readable. It needs no descriptor, and replaces an
-// earlier callback. If a function has returned DTT_EMPTY before this call, call it once more before you wait for the callback.
+// Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
+// may be in a call with this node.
+void dtt_node_free(dtt_node_t *node);
+
+// Writes the node's id, which is its public key, to `id`: DTT_ID_LEN bytes. Any thread. DTT_OK, DTT_NULL,
+// DTT_BAD_HANDLE.
+dtt_status_t dtt_node_id(const dtt_node_t *node, uint8_t *id, dtt_error_t **error);
+
+// The addresses at which the node can be reached, as far as it knows them now. They are relay URLs and IP addresses
+// with ports, with commas between them, as dtt_topic_join_peer takes them. Free the text with dtt_string_free. Any
+// thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_addresses(const dtt_node_t *node, char **out, dtt_error_t **error);
+
+// Writes the node's statistics to `values`, each at its place in dtt_node_stat_t. `count` is the number of places in
+// `values`, usually DTT_NODE_STATS. Places that this library does not know get DTT_NEVER. Any thread. The call may
+// block for a moment. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_stats(const dtt_node_t *node, uint64_t *values, size_t count, dtt_error_t **error);
+
+// How the node reaches a peer now, such as a neighbor: DTT_PATH_DIRECT, DTT_PATH_RELAYED or DTT_PATH_NONE, and the smoothed
+// round-trip time in microseconds, which is 0 without a path. Any thread. DTT_OK, DTT_INVALID_ARGUMENT (no node's id), DTT_NULL,
+// DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_path(const dtt_node_t *node,
+                           const uint8_t *peer,
+                           size_t peer_len,
+                           int *kind,
+                           uint64_t *round_trip_us,
+                           dtt_error_t **error);
+
+// Tells the node that the network may have changed. Most systems notice by themselves; Android needs it. Any thread.
+// DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_network_changed(const dtt_node_t *node, dtt_error_t **error);
+
+// Pauses the node, for an application that goes to the background. Until dtt_node_resume, its topics look nothing up,
+// publish nothing, and dial nobody by themselves. Neighbors stay as long as the system lets packets through, and calls
+// of the application still work. After some minutes, newcomers do not find a paused node. Pausing twice is fine. Any
+// thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_pause(const dtt_node_t *node, dtt_error_t **error);
+
+// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
+// valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
+// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_suspend(const dtt_node_t *node,
+                              dtt_error_t **error);
+
+// Ends a pause or a suspension. Topics without neighbors look for one at once, records are published again, and the sockets check
+// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_resume(const dtt_node_t *node,
+                             dtt_error_t **error);
+
+// Whether the node is paused or suspended. False if the argument is not a node. Any thread.
+bool dtt_node_is_paused(const dtt_node_t *node);
+
+// Whether the node is suspended. False if the argument is not a node. Any thread.
+bool dtt_node_is_suspended(const dtt_node_t *node);
+
+// Whether the node is closed. True if the argument is not a node. Any thread.
+bool dtt_node_is_closed(const dtt_node_t *node);
+
+// Waits until the topic has a neighbor, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER.
+// After the limit, the error message says how far joining came, and the topic goes on looking. Closing the topic or
+// its node wakes this call. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_wait_joined(dtt_topic_t *topic, uint64_t timeout_ms, dtt_error_t **error);
+
+// Publishes a message to all other members. The `length` bytes are copied.
 //
-// The callback may still run while dtt_call_free returns. The library calls `destructor` (which may be NULL) with `userdata` exactly once,
-// after the last call. If this function fails, it does not call the destructor. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_call_set_callback(dtt_call_t *call,
-                                   dtt_call_callback_t callback,
-                                   void *userdata,
-                                   dtt_destructor_t destructor,
+// It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot keep
+// up. To learn that the message has arrived, publish it with dtt_topic_post instead, and call dtt_topic_confirm.
+//
+// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+// it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
+// `delivery.recent` (3 s).
+//
+// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and after
+// dtt_topic_flush a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_TOO_LARGE: the content exceeds dtt_topic_max_message_size.
+// - DTT_TIMEOUT: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk are
+//   too slow, or the node is suspended.
+// - DTT_REFUSED: the topic is managed, and this node may not write.
+// - DTT_SYSTEM: the log cannot be written, as on a full disk. Nothing was sent.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_broadcast(dtt_topic_t *topic, const uint8_t *data, size_t length, dtt_error_t **error);
+
+// Creates a subscriber with its own event queue.
+//
+// It returns at once. Read the events with dtt_events_recv or dtt_events_set_callback, and free the queue with
+// dtt_events_free. When the topic closes, the queue ends after the events in it.
+//
+// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+//
+// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
+// DTT_EVENT_LAGGED. To resume after a restart, use dtt_topic_subscribe_after.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_subscribe(dtt_topic_t *topic, dtt_events_t **out, dtt_error_t **error);
+
+// Closes the topic with all its handles, and tells the neighbors. Calls that wait return DTT_CLOSED. Events in its
+// queues can still be received.
+//
+// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
+// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
+// The call also waits until the topic's log is closed, however long the disk takes.
+// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
+// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
+dtt_status_t dtt_topic_close(dtt_topic_t *topic,
+                             dtt_error_t **error);
+
+// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
+// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
+dtt_status_t dtt_topic_close_async(dtt_topic_t *topic,
                                    dtt_error_t **error);
 
-// Frees a dtt_call_t, and ends what has begun with it and is not done. A thread that has entered it leaves it. It never waits. NULL is
-// fine. Any thread.
-void dtt_call_free(dtt_call_t *call);
+// Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
+// fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
+void dtt_topic_free(dtt_topic_t *topic);
 
-// Makes options with nothing set. Free them with dtt_config_free. Any thread. DTT_OK, DTT_NULL.
-dtt_status_t dtt_config_new(dtt_config_t **out, dtt_error_t **error);
+// Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and 4,057 on
+// a topic of protocol version 1. Otherwise like dtt_topic_broadcast.
+dtt_status_t dtt_topic_broadcast_neighbors(dtt_topic_t *topic,
+                                           const uint8_t *data,
+                                           size_t length,
+                                           dtt_error_t **error);
 
-// Frees options. NULL is fine. Any thread.
-void dtt_config_free(dtt_config_t *config);
+// Joins peers that the application knows. `ids` has `count` ids of DTT_ID_LEN bytes, one after another. Each join may
+// make the peer drop a neighbor of its own, so do not repeat it in a loop. Any thread. DTT_OK, DTT_CLOSED,
+// DTT_TIMEOUT, DTT_GOSSIP, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_join_peers(dtt_topic_t *topic, const uint8_t *ids, size_t count, dtt_error_t **error);
 
-// Sets an option by its key: dtt_config_set(config, "dht.get_timeout", "2500ms", &error).
+// Joins a peer that the application knows by its id (DTT_ID_LEN bytes) and its addresses. These are relay URLs and IP
+// addresses with ports, with commas between them, as dtt_node_addresses returns them. They may be NULL. Otherwise like
+// dtt_topic_join_peers. It can also return DTT_BAD_UTF8.
+dtt_status_t dtt_topic_join_peer(dtt_topic_t *topic,
+                                 const uint8_t *id,
+                                 size_t id_len,
+                                 const char *addresses,
+                                 dtt_error_t **error);
+
+// Writes the ids of up to `capacity` direct neighbors to `ids` (DTT_ID_LEN bytes each), and the number of all of them
+// to `count`. If `capacity` is 0, `ids` may be NULL. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_neighbors(const dtt_topic_t *topic,
+                                 uint8_t *ids,
+                                 size_t capacity,
+                                 size_t *count,
+                                 dtt_error_t **error);
+
+// The state of the topic. DTT_STATE_CLOSED if the argument is not a topic. Any thread.
+dtt_state_t dtt_topic_state(const dtt_topic_t *topic);
+
+// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a version 2 topic it follows from the secret, and nobody can get
+// in with it. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_id(const dtt_topic_t *topic, uint8_t *id, dtt_error_t **error);
+
+// The version of the protocol that the topic speaks. It is 2 by default, otherwise 1. 0 if the argument is
+// not a topic. Any thread.
+uint32_t dtt_topic_protocol(const dtt_topic_t *topic);
+
+// Makes a ticket for a version 2 topic, which lets others in without its name and secret; see dtt_ticket_create.
 //
-// Times have a unit: "250ms", "10s", "2min" (d, h, min, s, ms, us, ns). Sizes are bytes, or have a unit: "4096",
-// "4KiB", "1MiB". Switches are "true" or "false". Entries of a list have commas between them:
-// "192.0.2.1:6881,router.example:6881". "default" sets any option to its default. The call checks the option's limits.
-// dtt_config_validate checks whether the options fit together.
+// With `addresses` it names this node, and up to 7 of its neighbors, and where they can be reached now. Whoever joins
+// with the ticket dials them at once and also looks in the DHT. The option `address_hints` limits which addresses of
+// this node it names. Free the ticket with dtt_string_free. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE,
+// DTT_INVALID_ARGUMENT on a topic of protocol version 1.
+dtt_status_t dtt_topic_ticket(const dtt_topic_t *topic, bool addresses, char **out, dtt_error_t **error);
+
+// The most bytes that dtt_topic_broadcast takes: the option `delivery.max_payload`, 1,048,576 by default. On a topic
+// of protocol version 1 it is the most that one gossip message carries, 4,057 by default. 0 if the argument is not a
+// topic. Any thread.
+size_t dtt_topic_max_message_size(const dtt_topic_t *topic);
+
+// Writes the topic's statistics to `values`, each at its place in dtt_topic_stat_t. `count` is the number of places in
+// `values`, usually DTT_TOPIC_STATS. Places that this library does not know get DTT_NEVER. Any thread. DTT_OK,
+// DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_stats(const dtt_topic_t *topic, uint64_t *values, size_t count, dtt_error_t **error);
+
+// Writes the statistics of the topic's DHT client to `values`, each at its place in dtt_node_stat_t, as dtt_node_stats
+// does. Any thread. The call may block for a moment. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_dht_health(const dtt_topic_t *topic, uint64_t *values, size_t count, dtt_error_t **error);
+
+// Waits for the next event, at most `timeout_ms` milliseconds. With 0 it does not wait, and with DTT_FOREVER it waits
+// without a limit. Free the event with dtt_event_free. Several threads may call this at once. dtt_events_close,
+// dtt_topic_close and dtt_node_close wake them. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_BUSY, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_events_recv(dtt_events_t *events, uint64_t timeout_ms, dtt_event_t **out, dtt_error_t **error);
+
+// Takes the next event if there is one now. It never waits. Free the event with dtt_event_free. If there is none, the
+// call returns DTT_EMPTY and writes no error. Any thread. DTT_OK, DTT_EMPTY, DTT_CLOSED, DTT_BUSY, DTT_NULL,
+// DTT_BAD_HANDLE.
+dtt_status_t dtt_events_try_recv(dtt_events_t *events, dtt_event_t **out, dtt_error_t **error);
+
+#if !defined(_WIN32)
+// A descriptor that poll, select, epoll, kqueue and libuv can watch. It is readable as long as events may wait, and
+// after the end of the queue (level-triggered). When it is readable, call dtt_events_try_recv until that returns
+// DTT_EMPTY, or DTT_CLOSED at the end of the queue. Sometimes it is readable although there is no event.
 //
-// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, DTT_UNKNOWN_OPTION with the nearest key in the message,
-// DTT_INVALID_ARGUMENT with the key, the value and the limits.
-dtt_status_t dtt_config_set(dtt_config_t *config, const char *key, const char *value, dtt_error_t **error);
+// It belongs to the queue: never read it, write to it or close it. Freeing the queue closes it, so remove it from the
+// loop before. Each call returns the same one. Any thread. DTT_OK, DTT_BUSY, DTT_SYSTEM (no descriptor is left),
+// DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_events_fd(dtt_events_t *events, int *out, dtt_error_t **error);
+#endif
 
-// Sets several options: "key=value" with commas between them. A part without a key belongs to the list before it:
-// "dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,event_capacity=64". If one of them is wrong, none is set. The library
-// itself reads no such text from the environment. A program can pass one on with this function, as the examples do with
-// DTT_CONFIG.
+// Makes the library call a function for each event of the queue until the queue ends, also for events that wait
+// already. It makes one call at a time, in order, on a thread of its own (see dtt_event_callback_t). Queues do not
+// wait for the callbacks of other queues.
 //
-// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, and DTT_INVALID_ARGUMENT, also for an unknown key.
-dtt_status_t dtt_config_set_all(dtt_config_t *config, const char *text, dtt_error_t **error);
+// After the last call, the library calls `destructor` (which may be NULL) with `userdata`, exactly once. That happens
+// when the topic, its node or the queue was closed and the callback has had every event, or when the queue was freed.
+// A queue takes only one callback, ever. If this function fails, it does not call the destructor.
+//
+// When dtt_events_close, dtt_topic_close or dtt_node_close has returned DTT_OK outside of a callback, no call runs and
+// none will begin. Inside a callback, these functions do not wait for callbacks. Then the calls for the events in the
+// queue, and the destructor, come afterwards. If the queue, its topic or its node is closed already, this function
+// returns DTT_CLOSED, and the events in the queue can still be received.
+//
+// A queue has a thread while events come. If the system has no thread left, the events wait until it has one. Any
+// thread. DTT_OK, DTT_BUSY (it has a callback, or dtt_events_fd was called), DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_events_set_callback(dtt_events_t *events,
+                                     dtt_event_callback_t callback,
+                                     void *userdata,
+                                     dtt_destructor_t destructor,
+                                     dtt_error_t **error);
 
-// The value of an option as text, or its default if it is not set. Free the text with dtt_string_free. Any thread.
-// DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, DTT_UNKNOWN_OPTION.
-dtt_status_t dtt_config_get(const dtt_config_t *config, const char *key, char **out, dtt_error_t **error);
+// Closes the queue: it takes no further event, and calls that wait for one return DTT_CLOSED. The events in it can
+// still be received, or the callback still gets them. Closing twice is fine.
+//
+// If the queue has a callback, this waits until the last call and the destructor have returned, but at most 2 s. After
+// that it returns DTT_TIMEOUT, and no further call begins. Inside a callback it does not wait. Any thread. DTT_OK,
+// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_events_close(dtt_events_t *events, dtt_error_t **error);
 
-// Checks whether the options fit together. dtt_node_spawn does the same, and so does dtt_node_join on a node with
-// default options. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_INVALID_ARGUMENT with a message that names the
-// option.
-dtt_status_t dtt_config_validate(const dtt_config_t *config, dtt_error_t **error);
+// Frees the queue, and never waits. No further callback begins. One that has begun may still run when this returns,
+// and the destructor comes after it. NULL is fine. Any thread, also inside the queue's own callback. No other thread
+// may be in a call with this queue.
+void dtt_events_free(dtt_events_t *events);
 
-// Sets the secret key of a node, from which its id follows: 32 bytes, DTT_KEY_LEN. They are copied. Without this, each
-// node gets a new key. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_LENGTH.
-dtt_status_t dtt_config_set_secret_key(dtt_config_t *config, const uint8_t *key, size_t key_len, dtt_error_t **error);
-
-// Sets the options for a testnet that another process runs. `bootstrap` is its list of nodes with commas between them,
-// as dtt-testnet prints it and dtt_testnet_bootstrap returns it. The node then uses that DHT and loopback only,
-// without relay, address lookup and port mapping, so nothing reaches beyond this machine. Other options stay. A topic
-// takes only the options of the DHT from this. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8,
-// DTT_INVALID_ARGUMENT.
-dtt_status_t dtt_config_use_testnet(dtt_config_t *config, const char *bootstrap, dtt_error_t **error);
-
-// The key of an option by its number, from 0 on. NULL after the last one, so a loop finds every option. The text is
-// static. Any thread.
-const char *dtt_config_key(size_t index);
-
-// What the library knows about an option. `what` is one of dtt_about_t. NULL for an unknown key or an unknown `what`.
-// The text is static. Any thread.
-const char *dtt_config_about(const char *key, int32_t what);
-
-// The status of the failed call. DTT_NULL or DTT_BAD_HANDLE if the argument is not an error. Any thread.
-dtt_status_t dtt_error_status(const dtt_error_t *error);
-
-// The message in UTF-8. It is never NULL, and valid until the error is freed. For NULL it is an empty text. Any
-// thread.
-const char *dtt_error_message(const dtt_error_t *error);
-
-// Whether dtt_topic_set or dtt_topic_delete has written although it returned DTT_TIMEOUT. Only the confirmation of the `stores` is missing
-// then, and the node goes on spreading the write. False for every other error, and for NULL. Any thread.
-bool dtt_error_is_written(const dtt_error_t *error);
-
-// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
-// join wait for that. False for every other error, and for NULL. Any thread.
-bool dtt_error_is_log_locked(const dtt_error_t *error);
-
-// Why a call has returned DTT_REFUSED, as a fixed name such as "removed" or "invitation_expired". Later versions may have more names. It
-// is an empty text for every other error, and for NULL. It is valid until the error is freed. Any thread.
-const char *dtt_error_refusal(const dtt_error_t *error);
-
-// Frees an error. NULL is fine. Any thread, also in a forked child.
-void dtt_error_free(dtt_error_t *error);
+#if defined(_WIN32)
+// Windows only, where it takes the place of dtt_events_fd: a HANDLE for WaitForMultipleObjects, RegisterWaitForSingleObject or
+// MsgWaitForMultipleObjects. It is an event object that is signaled as long as events may wait, and after the end of the queue
+// (manual reset). When it is signaled, call dtt_events_try_recv until that returns DTT_EMPTY, or DTT_CLOSED at the end of the queue.
+// Sometimes it is signaled although there is no event.
+//
+// It belongs to the queue: never set, reset or close it. Freeing the queue closes it, so end every wait before. Each call returns
+// the same one. Any thread. DTT_OK, DTT_BUSY, DTT_SYSTEM (no handle is left), DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_events_handle(dtt_events_t *events,
+                               void **out,
+                               dtt_error_t **error);
+#endif
 
 // The kind of the event. DTT_EVENT_NONE for NULL. Any thread.
 dtt_event_kind_t dtt_event_kind(const dtt_event_t *event);
@@ -891,147 +1089,83 @@ dtt_status_t dtt_event_clone(const dtt_event_t *event, dtt_event_t **out, dtt_er
 // in a forked child.
 void dtt_event_free(dtt_event_t *event);
 
-// Waits for the next event, at most `timeout_ms` milliseconds. With 0 it does not wait, and with DTT_FOREVER it waits
-// without a limit. Free the event with dtt_event_free. Several threads may call this at once. dtt_events_close,
-// dtt_topic_close and dtt_node_close wake them. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_BUSY, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_events_recv(dtt_events_t *events, uint64_t timeout_ms, dtt_event_t **out, dtt_error_t **error);
+// The status of the failed call. DTT_NULL or DTT_BAD_HANDLE if the argument is not an error. Any thread.
+dtt_status_t dtt_error_status(const dtt_error_t *error);
 
-// Takes the next event if there is one now. It never waits. Free the event with dtt_event_free. If there is none, the
-// call returns DTT_EMPTY and writes no error. Any thread. DTT_OK, DTT_EMPTY, DTT_CLOSED, DTT_BUSY, DTT_NULL,
-// DTT_BAD_HANDLE.
-dtt_status_t dtt_events_try_recv(dtt_events_t *events, dtt_event_t **out, dtt_error_t **error);
+// The message in UTF-8. It is never NULL, and valid until the error is freed. For NULL it is an empty text. Any
+// thread.
+const char *dtt_error_message(const dtt_error_t *error);
 
-#if !defined(_WIN32)
-// A descriptor that poll, select, epoll, kqueue and libuv can watch. It is readable as long as events may wait, and
-// after the end of the queue (level-triggered). When it is readable, call dtt_events_try_recv until that returns
-// DTT_EMPTY, or DTT_CLOSED at the end of the queue. Sometimes it is readable although there is no event.
+// Whether dtt_topic_set or dtt_topic_delete has written although it returned DTT_TIMEOUT. Only the confirmation of the `stores` is missing
+// then, and the node goes on spreading the write. False for every other error, and for NULL. Any thread.
+bool dtt_error_is_written(const dtt_error_t *error);
+
+// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
+// join wait for that. False for every other error, and for NULL. Any thread.
+bool dtt_error_is_log_locked(const dtt_error_t *error);
+
+// Why a call has returned DTT_REFUSED, as a fixed name such as "removed" or "invitation_expired". Later versions may have more names. It
+// is an empty text for every other error, and for NULL. It is valid until the error is freed. Any thread.
+const char *dtt_error_refusal(const dtt_error_t *error);
+
+// Frees an error. NULL is fine. Any thread, also in a forked child.
+void dtt_error_free(dtt_error_t *error);
+
+// The name of a status, "CLOSED" for example. "UNKNOWN" if the number is not a status. The text is static. Any thread.
+const char *dtt_status_name(int32_t status);
+
+// Makes options with nothing set. Free them with dtt_config_free. Any thread. DTT_OK, DTT_NULL.
+dtt_status_t dtt_config_new(dtt_config_t **out, dtt_error_t **error);
+
+// Frees options. NULL is fine. Any thread.
+void dtt_config_free(dtt_config_t *config);
+
+// Sets an option by its key: dtt_config_set(config, "dht.get_timeout", "2500ms", &error).
 //
-// It belongs to the queue: never read it, write to it or close it. Freeing the queue closes it, so remove it from the
-// loop before. Each call returns the same one. Any thread. DTT_OK, DTT_BUSY, DTT_SYSTEM (no descriptor is left),
-// DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_events_fd(dtt_events_t *events, int *out, dtt_error_t **error);
-#endif
-
-// Makes the library call a function for each event of the queue until the queue ends, also for events that wait
-// already. It makes one call at a time, in order, on a thread of its own (see dtt_event_callback_t). Queues do not
-// wait for the callbacks of other queues.
+// Times have a unit: "250ms", "10s", "2min" (d, h, min, s, ms, us, ns). Sizes are bytes, or have a unit: "4096",
+// "4KiB", "1MiB". Switches are "true" or "false". Entries of a list have commas between them:
+// "192.0.2.1:6881,router.example:6881". "default" sets any option to its default. The call checks the option's limits.
+// dtt_config_validate checks whether the options fit together.
 //
-// After the last call, the library calls `destructor` (which may be NULL) with `userdata`, exactly once. That happens
-// when the topic, its node or the queue was closed and the callback has had every event, or when the queue was freed.
-// A queue takes only one callback, ever. If this function fails, it does not call the destructor.
+// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, DTT_UNKNOWN_OPTION with the nearest key in the message,
+// DTT_INVALID_ARGUMENT with the key, the value and the limits.
+dtt_status_t dtt_config_set(dtt_config_t *config, const char *key, const char *value, dtt_error_t **error);
+
+// Sets several options: "key=value" with commas between them. A part without a key belongs to the list before it:
+// "dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,event_capacity=64". If one of them is wrong, none is set. The library
+// itself reads no such text from the environment. A program can pass one on with this function, as the examples do with
+// DTT_CONFIG.
 //
-// When dtt_events_close, dtt_topic_close or dtt_node_close has returned DTT_OK outside of a callback, no call runs and
-// none will begin. Inside a callback, these functions do not wait for callbacks. Then the calls for the events in the
-// queue, and the destructor, come afterwards. If the queue, its topic or its node is closed already, this function
-// returns DTT_CLOSED, and the events in the queue can still be received.
-//
-// A queue has a thread while events come. If the system has no thread left, the events wait until it has one. Any
-// thread. DTT_OK, DTT_BUSY (it has a callback, or dtt_events_fd was called), DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_events_set_callback(dtt_events_t *events,
-                                     dtt_event_callback_t callback,
-                                     void *userdata,
-                                     dtt_destructor_t destructor,
-                                     dtt_error_t **error);
+// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, and DTT_INVALID_ARGUMENT, also for an unknown key.
+dtt_status_t dtt_config_set_all(dtt_config_t *config, const char *text, dtt_error_t **error);
 
-// Closes the queue: it takes no further event, and calls that wait for one return DTT_CLOSED. The events in it can
-// still be received, or the callback still gets them. Closing twice is fine.
-//
-// If the queue has a callback, this waits until the last call and the destructor have returned, but at most 2 s. After
-// that it returns DTT_TIMEOUT, and no further call begins. Inside a callback it does not wait. Any thread. DTT_OK,
-// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_events_close(dtt_events_t *events, dtt_error_t **error);
+// The value of an option as text, or its default if it is not set. Free the text with dtt_string_free. Any thread.
+// DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, DTT_UNKNOWN_OPTION.
+dtt_status_t dtt_config_get(const dtt_config_t *config, const char *key, char **out, dtt_error_t **error);
 
-// Frees the queue, and never waits. No further callback begins. One that has begun may still run when this returns,
-// and the destructor comes after it. NULL is fine. Any thread, also inside the queue's own callback. No other thread
-// may be in a call with this queue.
-void dtt_events_free(dtt_events_t *events);
+// Checks whether the options fit together. dtt_node_spawn does the same, and so does dtt_node_join on a node with
+// default options. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_INVALID_ARGUMENT with a message that names the
+// option.
+dtt_status_t dtt_config_validate(const dtt_config_t *config, dtt_error_t **error);
 
-#if defined(_WIN32)
-// Windows only, where it takes the place of dtt_events_fd: a HANDLE for WaitForMultipleObjects, RegisterWaitForSingleObject or
-// MsgWaitForMultipleObjects. It is an event object that is signaled as long as events may wait, and after the end of the queue
-// (manual reset). When it is signaled, call dtt_events_try_recv until that returns DTT_EMPTY, or DTT_CLOSED at the end of the queue.
-// Sometimes it is signaled although there is no event.
-//
-// It belongs to the queue: never set, reset or close it. Freeing the queue closes it, so end every wait before. Each call returns
-// the same one. Any thread. DTT_OK, DTT_BUSY, DTT_SYSTEM (no handle is left), DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_events_handle(dtt_events_t *events,
-                               void **out,
-                               dtt_error_t **error);
-#endif
+// Sets the secret key of a node, from which its id follows: 32 bytes, DTT_KEY_LEN. They are copied. Without this, each
+// node gets a new key. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_LENGTH.
+dtt_status_t dtt_config_set_secret_key(dtt_config_t *config, const uint8_t *key, size_t key_len, dtt_error_t **error);
 
-// Writes the id of the topic with this name to `id`: DTT_ID_LEN bytes. The name may have any bytes, or none. Any
-// thread. DTT_OK, DTT_NULL.
-dtt_status_t dtt_topic_id_of_name(const uint8_t *name, size_t name_len, uint8_t *id, dtt_error_t **error);
+// Sets the options for a testnet that another process runs. `bootstrap` is its list of nodes with commas between them,
+// as dtt-testnet prints it and dtt_testnet_bootstrap returns it. The node then uses that DHT and loopback only,
+// without relay, address lookup and port mapping, so nothing reaches beyond this machine. Other options stay. A topic
+// takes only the options of the DHT from this. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8,
+// DTT_INVALID_ARGUMENT.
+dtt_status_t dtt_config_use_testnet(dtt_config_t *config, const char *bootstrap, dtt_error_t **error);
 
-// An id as 64 lower-case hexadecimal digits. Free the text with dtt_string_free. Any thread. DTT_OK, DTT_NULL,
-// DTT_BAD_LENGTH.
-dtt_status_t dtt_id_to_hex(const uint8_t *id, size_t id_len, char **out, dtt_error_t **error);
+// The key of an option by its number, from 0 on. NULL after the last one, so a loop finds every option. The text is
+// static. Any thread.
+const char *dtt_config_key(size_t index);
 
-// Reads an id from its 64 hexadecimal digits, in either case, and writes it to `id`: DTT_ID_LEN bytes. dtt_node_id_check tells whether it
-// can be a node's. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
-dtt_status_t dtt_id_from_hex(const char *text,
-                             uint8_t *id,
-                             dtt_error_t **error);
-
-// Writes a new secret key for a node to `key`: DTT_KEY_LEN random bytes from the system. Any thread. DTT_OK, DTT_NULL,
-// DTT_SYSTEM (the system has no random bytes).
-dtt_status_t dtt_secret_key_generate(uint8_t *key, dtt_error_t **error);
-
-// Writes the id of the node with this secret key to `id`: DTT_ID_LEN bytes. Any thread. DTT_OK, DTT_NULL,
-// DTT_BAD_LENGTH.
-dtt_status_t dtt_secret_key_id(const uint8_t *key, size_t key_len, uint8_t *id, dtt_error_t **error);
-
-// Whether these bytes can be a node's id. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_INVALID_ARGUMENT.
-dtt_status_t dtt_node_id_check(const uint8_t *id, size_t id_len, dtt_error_t **error);
-
-// The present minute: unix time / 60. Any thread.
-uint64_t dtt_unix_minute(void);
-
-// Where the DHT has the records of a topic of protocol version 1 for one minute. They are a mutable item of BEP 44.
-// This writes the item's public key (32 bytes), its salt (32 bytes) and its target (DTT_TARGET_LEN bytes). Each of the
-// three may be NULL. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH.
-dtt_status_t dtt_topic_slot(const uint8_t *topic_id,
-                            size_t topic_id_len,
-                            uint64_t unix_minute,
-                            uint8_t *public_key,
-                            uint8_t *salt,
-                            uint8_t *target,
-                            dtt_error_t **error);
-
-// Frees a text that the library returned as `char *`. NULL is fine. Any thread.
-void dtt_string_free(char *text);
-
-// Asks the owner for the invitations that can still be used. Free the list with dtt_invitations_free. It fails like dtt_topic_invite.
-dtt_status_t dtt_topic_invitations(dtt_topic_t *topic,
-                                   dtt_invitations_t **out,
-                                   dtt_error_t **error);
-
-// Like dtt_topic_cancel_invitation, by the text of dtt_invitation_handle.
-dtt_status_t dtt_topic_cancel_invitation_by_handle(dtt_topic_t *topic, const char *handle, dtt_error_t **error);
-
-// The number of invitations in a list. 0 for NULL. Any thread.
-size_t dtt_invitations_count(const dtt_invitations_t *invitations);
-
-// The invitation at this place, from 0 on. NULL after the last one. Any thread.
-const dtt_invitation_t *dtt_invitations_get(const dtt_invitations_t *invitations, size_t index);
-
-// Frees a list with its invitations. NULL is fine. Any thread, also in a forked child.
-void dtt_invitations_free(dtt_invitations_t *invitations);
-
-// 16 hexadecimal digits for dtt_topic_cancel_invitation_by_handle. They are no secret, and admit nobody. Never NULL. Any thread.
-const char *dtt_invitation_handle(const dtt_invitation_t *invitation);
-
-// The dtt_role_t that its guest gets. DTT_ROLE_REMOVED for NULL. Any thread.
-int32_t dtt_invitation_role(const dtt_invitation_t *invitation);
-
-// The name that its guest gets, in UTF-8, or an empty text. Never NULL. Any thread.
-const char *dtt_invitation_name(const dtt_invitation_t *invitation);
-
-// The admin that has made it: DTT_ID_LEN bytes. NULL for NULL. Any thread.
-const uint8_t *dtt_invitation_issuer(const dtt_invitation_t *invitation);
-
-// The milliseconds until it expires, as of the time of the list. Any thread.
-uint64_t dtt_invitation_expires_in_ms(const dtt_invitation_t *invitation);
+// What the library knows about an option. `what` is one of dtt_about_t. NULL for an unknown key or an unknown `what`.
+// The text is static. Any thread.
+const char *dtt_config_about(const char *key, int32_t what);
 
 // Makes options with all defaults. Free them with dtt_join_options_free. Any thread. DTT_OK, DTT_NULL.
 dtt_status_t dtt_join_options_new(dtt_join_options_t **out, dtt_error_t **error);
@@ -1098,247 +1232,115 @@ dtt_status_t dtt_join_options_set_on_request(dtt_join_options_t *options,
                                              dtt_destructor_t destructor,
                                              dtt_error_t **error);
 
-// Makes the library call a function for each log line up to `level` (one of dtt_log_level_t). It applies to the whole
-// process and replaces the present function. The library's own lines come at any level, those of the libraries below
-// it only as errors and warnings. DTT_LOG_OFF or a NULL `callback` ends the log.
+// Makes the ticket of a new version 2 topic, which nobody can guess. Whoever has the ticket can join with dtt_node_join_ticket.
 //
-// When the callback was replaced and its last call has returned, the library calls `destructor` (which may be NULL)
-// with `userdata`, exactly once. If this function fails, it does not call the destructor. Any thread, but not inside a
-// log callback. DTT_OK, DTT_UNKNOWN_OPTION, DTT_BUSY (the process has another subscriber of Rust's `tracing`).
-dtt_status_t dtt_log_set_callback(int32_t level,
-                                  dtt_log_callback_t callback,
-                                  void *userdata,
-                                  dtt_destructor_t destructor,
-                                  dtt_error_t **error);
+// A ticket is a text that begins with "dtt". It is as secret as a topic's secret: show it only to people who should be
+// members. People see the `name`, which has no other effect. It has at most 255 bytes and no control characters, and
+// may be NULL. Free the ticket with dtt_string_free. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_create(const char *name,
+                               char **out,
+                               dtt_error_t **error);
 
-// The member's id: DTT_ID_LEN bytes that are valid as long as the member. NULL for NULL. Any thread.
-const uint8_t *dtt_member_id(const dtt_member_t *member);
+// Makes the ticket of the version 2 topic that dtt_node_join joins by this name and secret. The name has to be UTF-8
+// with at most 255 bytes and no control characters, and people see it. Otherwise like dtt_ticket_create. The call
+// takes some tens of milliseconds, since the secret is stretched. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL,
+// DTT_BAD_LENGTH, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_from_secret(const uint8_t *name,
+                                    size_t name_len,
+                                    const uint8_t *secret,
+                                    size_t secret_len,
+                                    char **out,
+                                    dtt_error_t **error);
 
-// The member's name for people, in UTF-8. It is never NULL, and valid as long as the member. Several members may have the same. It is
-// an empty text if the member has set none, or if its version of the library does not tell. Any thread.
-const char *dtt_member_nick(const dtt_member_t *member);
+// Whether a text is a ticket. The message says what is wrong, and repeats at most one character of the text. Upper
+// case and spaces around a ticket are fine, here and in every function that takes a ticket. Any thread. DTT_OK,
+// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_check(const char *ticket, dtt_error_t **error);
 
-// What the member says of itself: dtt_topic_set_status. It is valid as long as the member. `length` may be NULL. An empty status has
-// a length of 0, and its pointer may have any value. Any thread.
-const uint8_t *dtt_member_status(const dtt_member_t *member,
-                                 size_t *length);
+// The name in a ticket, for people to see. It is an empty text if the ticket has no name. Whoever passes a ticket on
+// can change the name. Free the text with dtt_string_free. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL,
+// DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_name(const char *ticket, char **out, dtt_error_t **error);
 
-// When the member joined, by its own clock: unix time in milliseconds. 0 if its version of the library does not tell. Any thread.
-uint64_t dtt_member_since_ms(const dtt_member_t *member);
+// Writes whether a ticket is of a managed topic, and if so its owner to `owner`: DTT_ID_LEN bytes. Any thread. DTT_OK,
+// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_owner(const char *ticket, bool *is_managed, uint8_t *owner, dtt_error_t **error);
 
-// Lists the other members of a version 2 topic, neighbors or not, as they are now. Free the list with dtt_members_free.
+// Writes whether a ticket comes from dtt_topic_invite. Only the owner knows whether it can still be used. Any thread. DTT_OK,
+// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_is_invitation(const char *ticket,
+                                      bool *out,
+                                      dtt_error_t **error);
+
+// Like dtt_topic_broadcast, and tells the message's id: its author (DTT_ID_LEN bytes, this node), its session and its number, as
+// dtt_event_author, dtt_event_session and dtt_event_number tell them to others. It can also return DTT_INVALID_ARGUMENT, on a topic of
+// protocol version 1.
+dtt_status_t dtt_topic_post(dtt_topic_t *topic,
+                            const uint8_t *data,
+                            size_t length,
+                            uint8_t *author,
+                            uint64_t *session,
+                            uint64_t *number,
+                            dtt_error_t **error);
+
+// Waits until other members have a message that this node has published. dtt_topic_post gives its author (DTT_ID_LEN
+// bytes), session and number.
 //
-// The first call asks the neighbors, who ask theirs, and takes 2 s at most. From then on, the topic follows who comes and goes, and
-// its queues get DTT_EVENT_MEMBER_JOINED, DTT_EVENT_MEMBER_CHANGED and DTT_EVENT_MEMBER_LEFT. Who leaves is gone at once. Who is
-// killed or cut off is gone within 15 s. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1,
-// DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_members(dtt_topic_t *topic,
+// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
+// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the
+// topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
+// message, for a member without a log to deliver it. Leaves confirm nothing.
+//
+// `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_TIMEOUT: too few confirmations came within `timeout_ms`. The message may still arrive, and the call can be
+//   repeated.
+// - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_confirm(dtt_topic_t *topic,
+                               const uint8_t *author,
+                               size_t author_len,
+                               uint64_t session,
+                               uint64_t number,
+                               size_t stores,
+                               uint64_t timeout_ms,
+                               dtt_error_t **error);
+
+// Lists the members that have a message, or whose programs were told of it, as far as they answer within some seconds. The message is
+// named by its author (DTT_ID_LEN bytes), session and number. Members with an older version of the library are left out. Free the list
+// with dtt_members_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version
+// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_holders(dtt_topic_t *topic,
+                               const uint8_t *author,
+                               size_t author_len,
+                               uint64_t session,
+                               uint64_t number,
                                dtt_members_t **out,
                                dtt_error_t **error);
 
-// Takes an event queue of who comes, changes and goes, and of nothing else. It begins with DTT_EVENT_MEMBER_JOINED for each member that is
-// there, however late it is taken, and turns on presence like dtt_topic_members. It never lags: a reader that falls behind gets the net
-// change. Free the queue with dtt_events_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1,
-// DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_member_changes(dtt_topic_t *topic,
-                                      dtt_events_t **out,
-                                      dtt_error_t **error);
-
-// Sets this node's name on the topic, which other members see: at most 64 bytes. Several members may have the same name. Any thread.
-// DTT_OK, DTT_INVALID_ARGUMENT (it is too long, or the topic has protocol version 1), DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_set_nick(dtt_topic_t *topic,
-                                const char *nick,
-                                dtt_error_t **error);
-
-// Sets what this node says of itself to the other members: `length` bytes, at most 1,024. Any thread. DTT_OK, DTT_INVALID_ARGUMENT
-// (it is too long, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_set_status(dtt_topic_t *topic,
-                                  const uint8_t *status,
-                                  size_t length,
-                                  dtt_error_t **error);
-
-// The number of members in a list. 0 for NULL. Any thread.
-size_t dtt_members_count(const dtt_members_t *members);
-
-// The member at this place, from 0 on. It is valid as long as the list. NULL after the last one. Any thread.
-const dtt_member_t *dtt_members_get(const dtt_members_t *members, size_t index);
-
-// Frees a list with its members. NULL is fine. Any thread, also in a forked child.
-void dtt_members_free(dtt_members_t *members);
-
-// Lists the names that admins have given to keys, removed ones included. Several keys may have the same name. It asks no other member, and
-// fails like dtt_topic_access. Free the list with dtt_names_free.
-dtt_status_t dtt_topic_names(const dtt_topic_t *topic,
-                             dtt_names_t **out,
-                             dtt_error_t **error);
-
-// The number of keys in a list. 0 for NULL. Any thread.
-size_t dtt_names_count(const dtt_names_t *names);
-
-// The key at this place, from 0 on: DTT_ID_LEN bytes that are valid as long as the list. NULL after the last one. Any thread.
-const uint8_t *dtt_names_id(const dtt_names_t *names,
-                            size_t index);
-
-// The name of the key at this place, in UTF-8. It is valid as long as the list. NULL after the last one. Any thread.
-const char *dtt_names_name(const dtt_names_t *names, size_t index);
-
-// Frees a list of names. NULL is fine. Any thread, also in a forked child.
-void dtt_names_free(dtt_names_t *names);
-
-// Starts a node. `config` may be NULL for the defaults, and may be freed right after the call. The call returns when
-// the sockets are bound. The DHT and the relay connection open in the background. Free the node with dtt_node_free.
-// Any thread. The call usually takes a moment, but it has no limit: it waits until the system has opened sockets and
-// started threads. DTT_OK, DTT_INVALID_ARGUMENT, DTT_BIND, DTT_SYSTEM, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_spawn(const dtt_config_t *config, dtt_node_t **out, dtt_error_t **error);
-
-// Joins a topic by its name and a secret that its members share. Both may have any bytes, and are copied. `options`
-// may be NULL.
+// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
 //
-// The topic is private, unless the option `protocol` is "v1": its secret decides where it is, and messages have an author.
-// Joining then takes some tens of milliseconds, since the secret is stretched.
+// It returns at once. Pass the dtt_event_cursor of the last message that the program has handled, or 0 for the whole
+// log. Read the events with dtt_events_recv, and free the queue with dtt_events_free.
 //
-// Then the call returns, and the topic looks for neighbors in the background (see dtt_topic_wait_joined), unless the
-// options have a time-out. Joining the same topic again with the same secret and rotation returns another handle to
-// it, with the options of the first call. Closing one handle closes them all. Free each with dtt_topic_free. Any
-// thread. DTT_OK, DTT_CLOSED, DTT_TIMEOUT, DTT_INVALID_ARGUMENT, DTT_GOSSIP, DTT_SYSTEM, DTT_NULL, DTT_BAD_LENGTH,
-// DTT_BAD_HANDLE.
-dtt_status_t dtt_node_join(dtt_node_t *node,
-                           const uint8_t *name,
-                           size_t name_len,
-                           const uint8_t *secret,
-                           size_t secret_len,
-                           const dtt_join_options_t *options,
-                           dtt_topic_t **out,
-                           dtt_error_t **error);
-
-// Joins a topic of protocol version 1 by its id (DTT_ID_LEN bytes), whatever the option `protocol` says. Otherwise like
-// dtt_node_join.
-dtt_status_t dtt_node_join_id(dtt_node_t *node,
-                              const uint8_t *id,
-                              size_t id_len,
-                              const uint8_t *secret,
-                              size_t secret_len,
-                              const dtt_join_options_t *options,
-                              dtt_topic_t **out,
-                              dtt_error_t **error);
-
-// Joins a version 2 topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
-// nodes, the topic dials them at once and also looks in the DHT. Otherwise like dtt_node_join. It can also return
-// DTT_BAD_UTF8.
-dtt_status_t dtt_node_join_ticket(dtt_node_t *node,
-                                  const char *ticket,
-                                  const dtt_join_options_t *options,
-                                  dtt_topic_t **out,
-                                  dtt_error_t **error);
-
-// Writes the node's id, which is its public key, to `id`: DTT_ID_LEN bytes. Any thread. DTT_OK, DTT_NULL,
-// DTT_BAD_HANDLE.
-dtt_status_t dtt_node_id(const dtt_node_t *node, uint8_t *id, dtt_error_t **error);
-
-// The addresses at which the node can be reached, as far as it knows them now. They are relay URLs and IP addresses
-// with ports, with commas between them, as dtt_topic_join_peer takes them. Free the text with dtt_string_free. Any
-// thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_addresses(const dtt_node_t *node, char **out, dtt_error_t **error);
-
-// Writes the node's statistics to `values`, each at its place in dtt_node_stat_t. `count` is the number of places in
-// `values`, usually DTT_NODE_STATS. Places that this library does not know get DTT_NEVER. Any thread. The call may
-// block for a moment. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_stats(const dtt_node_t *node, uint64_t *values, size_t count, dtt_error_t **error);
-
-// How the node reaches a peer now, such as a neighbor: DTT_PATH_DIRECT, DTT_PATH_RELAYED or DTT_PATH_NONE, and the smoothed
-// round-trip time in microseconds, which is 0 without a path. Any thread. DTT_OK, DTT_INVALID_ARGUMENT (no node's id), DTT_NULL,
-// DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_path(const dtt_node_t *node,
-                           const uint8_t *peer,
-                           size_t peer_len,
-                           int *kind,
-                           uint64_t *round_trip_us,
-                           dtt_error_t **error);
-
-// Tells the node that the network may have changed. Most systems notice by themselves; Android needs it. Any thread.
-// DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_network_changed(const dtt_node_t *node, dtt_error_t **error);
-
-// Pauses the node, for an application that goes to the background. Until dtt_node_resume, its topics look nothing up,
-// publish nothing, and dial nobody by themselves. Neighbors stay as long as the system lets packets through, and calls
-// of the application still work. After some minutes, newcomers do not find a paused node. Pausing twice is fine. Any
-// thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_pause(const dtt_node_t *node, dtt_error_t **error);
-
-// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
-// valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
-// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_suspend(const dtt_node_t *node,
-                              dtt_error_t **error);
-
-// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
-// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
+// Each message comes once, and an author's messages come in order. They include this node's own, and those published
+// while it was away, if a member still holds them. DTT_EVENT_HISTORY_END says that the node has caught up, and never
+// comes while it is alone. Messages that the log has trimmed unread are reported as DTT_EVENT_MISSED or
+// DTT_EVENT_LAGGED. A cursor that the log does not know gives DTT_EVENT_LAGGED, and then the whole log.
 //
-// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
-// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_sync(const dtt_node_t *node,
-                           uint64_t timeout_ms,
-                           dtt_error_t **error);
-
-// Like dtt_node_sync, but returns DTT_OK whatever the outcome, and writes its name to `outcome`: "complete", "timed_out",
-// "interrupted", "topic_closed", "keeper_lost", "table_full", "values_unconfirmed", "log_failed" or "messages_lost". Later
-// versions may have more names. Free the text with dtt_string_free. The outcomes "timed_out", "interrupted" and "keeper_lost"
-// are worth a retry. Only one call reports "messages_lost".
+// Save the cursor after handling each message. A program that ends in between gets that message again. To stop at the
+// end of the log, use dtt_topic_stored_after.
 //
-// `keeper_answered` says whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed
-// its messages. Any thread. DTT_OK, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_sync_report(const dtt_node_t *node,
-                                  uint64_t timeout_ms,
-                                  char **outcome,
-                                  bool *keeper_answered,
-                                  dtt_error_t **error);
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the topic has no log (`log.path`).
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_subscribe_after(dtt_topic_t *topic, uint64_t cursor, dtt_events_t **out, dtt_error_t **error);
 
-// Whether the node is suspended. False if the argument is not a node. Any thread.
-bool dtt_node_is_suspended(const dtt_node_t *node);
-
-// Ends a pause or a suspension. Topics without neighbors look for one at once, records are published again, and the sockets check
-// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_resume(const dtt_node_t *node,
-                             dtt_error_t **error);
-
-// Whether the node is paused or suspended. False if the argument is not a node. Any thread.
-bool dtt_node_is_paused(const dtt_node_t *node);
-
-// Whether the node is closed. True if the argument is not a node. Any thread.
-bool dtt_node_is_closed(const dtt_node_t *node);
-
-// Closes the node and all its topics, and tells the peers. Calls that wait for an event or for a neighbor return
-// DTT_CLOSED, and so do further calls. Events in the queues can still be received. Closing frees the node's ports.
-//
-// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
-// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
-// one begins. The call also waits until the logs are closed, however long the disk takes.
-// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
-// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
-dtt_status_t dtt_node_close(dtt_node_t *node,
-                            dtt_error_t **error);
-
-// dtt_node_close for an event loop: see dtt_topic_close_async.
-dtt_status_t dtt_node_close_async(dtt_node_t *node, dtt_error_t **error);
-
-// Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
-// may be in a call with this node.
-void dtt_node_free(dtt_node_t *node);
-
-// Takes an event queue that goes on where the program stopped. First it has every message of the topic's log after a cursor, and
-// then what comes. `cursor` is dtt_event_cursor of the last message that the program has dealt with, or 0 for all of the log.
-//
-// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as a
-// member still has it, and so do this node's own messages. A reader that is slow misses only what the log
-// trims before it is read, which is reported. If the program ends after it has
-// dealt with a message and before it has saved the cursor, it gets that message again. DTT_EVENT_HISTORY_END comes when everything has
-// come that was said before this node joined. Free the queue with dtt_events_free. Any
-// thread. DTT_OK, DTT_INVALID_ARGUMENT if the topic has no log (the option `log.path`), DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_subscribe_after(dtt_topic_t *topic,
-                                       uint64_t cursor,
-                                       dtt_events_t **out,
-                                       dtt_error_t **error);
+// The place of the message of a DTT_EVENT_RECEIVED in the topic's log. A program that saves it goes on behind this message after a
+// restart: dtt_topic_subscribe_after. 0 for other events, and for queues of dtt_topic_subscribe. Any thread.
+uint64_t dtt_event_cursor(const dtt_event_t *event);
 
 // Like dtt_topic_subscribe_after, but the queue ends behind what the log has now: receiving then returns DTT_CLOSED. It waits for no
 // other member. Its events are DTT_EVENT_RECEIVED, DTT_EVENT_MISSED, and DTT_EVENT_LAGGED if the cursor is not one of this log or a part
@@ -1381,89 +1383,213 @@ dtt_status_t dtt_topic_cursor_before(const dtt_topic_t *topic,
                                      uint64_t *cursor,
                                      dtt_error_t **error);
 
-// The place of the message of a DTT_EVENT_RECEIVED in the topic's log. A program that saves it goes on behind this message after a
-// restart: dtt_topic_subscribe_after. 0 for other events, and for queues of dtt_topic_subscribe. Any thread.
-uint64_t dtt_event_cursor(const dtt_event_t *event);
+// Sets a key's retained value, which replaces the earlier one on every member. The `length` bytes are copied.
+//
+// It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash of
+// the process. Without a log, the first write waits until the node has caught up with another member. Unless `stores`
+// is DTT_NO_STORES, the call also waits for keepers, as dtt_topic_confirm does. `timeout_ms` may be DTT_FOREVER.
+// Members read the value with dtt_topic_watch or dtt_topic_values.
+//
+// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over every
+// value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if the
+// writers' clocks are right.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the key is invalid, or `stores` exceeds 8.
+// - DTT_TOO_LARGE: the content exceeds 64 KiB.
+// - DTT_TIMEOUT: `timeout_ms` has passed. dtt_error_is_written says whether the write has happened.
+// - DTT_REFUSED: the table would exceed `values.size`, or the topic is managed and this node may not write.
+// - DTT_UNSUPPORTED: the first write without a log reaches only members of releases without values.
+// - DTT_SYSTEM: the log cannot be written, as on a full disk.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_set(dtt_topic_t *topic,
+                           const char *key,
+                           const uint8_t *data,
+                           size_t length,
+                           int32_t stores,
+                           uint64_t timeout_ms,
+                           dtt_error_t **error);
 
-// Like dtt_topic_broadcast, and tells the message's id: its author (DTT_ID_LEN bytes, this node), its session and its number, as
-// dtt_event_author, dtt_event_session and dtt_event_number tell them to others. It can also return DTT_INVALID_ARGUMENT, on a topic of
-// protocol version 1.
-dtt_status_t dtt_topic_post(dtt_topic_t *topic,
-                            const uint8_t *data,
-                            size_t length,
-                            uint8_t *author,
-                            uint64_t *session,
-                            uint64_t *number,
+// Deletes a key's value on every member. It is a write like dtt_topic_set, with the same statuses.
+dtt_status_t dtt_topic_delete(dtt_topic_t *topic,
+                              const char *key,
+                              int32_t stores,
+                              uint64_t timeout_ms,
+                              dtt_error_t **error);
+
+// The value that this node has for a key now. It asks no other member. If the key has no value, the call returns DTT_OK and writes NULL.
+// Free the value with dtt_value_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, or a topic of protocol version 1),
+// DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_get(const dtt_topic_t *topic,
+                           const char *key,
+                           dtt_value_t **out,
+                           dtt_error_t **error);
+
+// Catches up with the neighbors and the reachable keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
+// level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
+//
+// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),
+// DTT_REFUSED (they have more values than this node has room for), and the statuses of dtt_topic_get.
+dtt_status_t dtt_topic_values(dtt_topic_t *topic,
+                              const char *filter,
+                              uint64_t timeout_ms,
+                              dtt_values_t **out,
+                              dtt_error_t **error);
+
+// Like dtt_topic_values, with what this node has now. It asks no other member, so it works offline. The statuses are those of
+// dtt_topic_get.
+dtt_status_t dtt_topic_local_values(const dtt_topic_t *topic,
+                                    const char *filter,
+                                    dtt_values_t **out,
+                                    dtt_error_t **error);
+
+// Follows the retained values whose keys match a filter.
+//
+// In a filter, `+` matches one level of a key, and a final `#` zero or more.
+//
+// The call returns at once. dtt_watch_next yields the values that this node has now, and then each change, this node's
+// own too, until the topic closes. Free the watch with dtt_watch_free.
+//
+// dtt_value_is_replayed tells present values from changes. dtt_value_is_deleted marks a deletion. A slow reader skips
+// intermediate values of a key, and always gets the latest. To wait until the node has the other members' values, use
+// dtt_topic_values.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the filter is invalid, or `values.keys` excludes every key that it could match.
+// - DTT_REFUSED: this node was removed from the managed topic.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_watch(dtt_topic_t *topic, const char *filter, dtt_watch_t **out, dtt_error_t **error);
+
+// Waits for the next value, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER. Free the value with
+// dtt_value_free. An event loop calls this inside a dtt_call_t; freeing that loses no value. Several threads may call this at once.
+// dtt_watch_close, dtt_topic_close and dtt_node_close wake them. DTT_OK, DTT_TIMEOUT, DTT_CLOSED (the watch has ended), DTT_NULL,
+// DTT_BAD_HANDLE.
+dtt_status_t dtt_watch_next(dtt_watch_t *watch,
+                            uint64_t timeout_ms,
+                            dtt_value_t **out,
                             dtt_error_t **error);
 
-// Lists the members that have a message, or whose programs were told of it, as far as they answer within some seconds. The message is
-// named by its author (DTT_ID_LEN bytes), session and number. Members with an older version of the library are left out. Free the list
-// with dtt_members_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version
-// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_holders(dtt_topic_t *topic,
-                               const uint8_t *author,
-                               size_t author_len,
-                               uint64_t session,
-                               uint64_t number,
+// Ends a watch, and drops the values in it. Calls that wait return DTT_CLOSED. Closing twice is fine. It never waits. Any thread. DTT_OK,
+// DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_watch_close(dtt_watch_t *watch,
+                             dtt_error_t **error);
+
+// Frees a watch, and never waits. NULL is fine. Any thread. No other thread may be in a call with this watch.
+void dtt_watch_free(dtt_watch_t *watch);
+
+// The number of values in a list. 0 for NULL. Any thread.
+size_t dtt_values_count(const dtt_values_t *values);
+
+// The value at this place, from 0 on. It belongs to the list, and is valid as long as that. NULL after the last one. Any thread.
+const dtt_value_t *dtt_values_get(const dtt_values_t *values,
+                                  size_t index);
+
+// Frees a list with its values. NULL is fine. Any thread, also in a forked child.
+void dtt_values_free(dtt_values_t *values);
+
+// The value's key, in UTF-8. It is never NULL, and valid as long as the value. Any thread.
+const char *dtt_value_key(const dtt_value_t *value);
+
+// The value's content. It is valid as long as the value. `length` may be NULL. If the content is empty or deleted, the length is 0, and
+// the pointer may have any value. Any thread.
+const uint8_t *dtt_value_data(const dtt_value_t *value,
+                              size_t *length);
+
+// Whether the key was deleted. Only a watch gives such a value. Any thread.
+bool dtt_value_is_deleted(const dtt_value_t *value);
+
+// Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first catch-up
+// with another member. False outside of a watch. Any thread.
+bool dtt_value_is_replayed(const dtt_value_t *value);
+
+// The member that wrote the value, as its signature proves: DTT_ID_LEN bytes that are valid as long as the value. NULL for NULL. Any
+// thread.
+const uint8_t *dtt_value_author(const dtt_value_t *value);
+
+// When the value was written, by its author's clock, which may be wrong: unix time in milliseconds, in the year 9999 at most. Any thread.
+uint64_t dtt_value_sent_at_ms(const dtt_value_t *value);
+
+// Frees a value of dtt_topic_get or dtt_watch_next. NULL is fine. Any thread, also in a forked child.
+void dtt_value_free(dtt_value_t *value);
+
+// Lists the other members of a version 2 topic, neighbors or not, as they are now. Free the list with dtt_members_free.
+//
+// The first call asks the neighbors, who ask theirs, and takes 2 s at most. From then on, the topic follows who comes and goes, and
+// its queues get DTT_EVENT_MEMBER_JOINED, DTT_EVENT_MEMBER_CHANGED and DTT_EVENT_MEMBER_LEFT. Who leaves is gone at once. Who is
+// killed or cut off is gone within 15 s. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1,
+// DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_members(dtt_topic_t *topic,
                                dtt_members_t **out,
                                dtt_error_t **error);
 
-// Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
-// member with a log can be reached, until a member has delivered it. dtt_topic_post tells the author (DTT_ID_LEN bytes), session and
-// number. `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_INVALID_ARGUMENT (too many stores, this node
-// has not published the message, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_confirm(dtt_topic_t *topic,
-                               const uint8_t *author,
-                               size_t author_len,
-                               uint64_t session,
-                               uint64_t number,
-                               size_t stores,
-                               uint64_t timeout_ms,
-                               dtt_error_t **error);
+// Takes an event queue of who comes, changes and goes, and of nothing else. It begins with DTT_EVENT_MEMBER_JOINED for each member that is
+// there, however late it is taken, and turns on presence like dtt_topic_members. It never lags: a reader that falls behind gets the net
+// change. Free the queue with dtt_events_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1,
+// DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_member_changes(dtt_topic_t *topic,
+                                      dtt_events_t **out,
+                                      dtt_error_t **error);
 
-// Removes another key as dtt_topic_remove does, and keeps the messages that a dtt_kept_history_t names. Then it waits up to `timeout_ms`,
-// which may be DTT_FOREVER, until the owner has collected them. If the key was removed before, it starts no collection. Free the report
-// with dtt_removal_free.
-dtt_status_t dtt_topic_remove_with(dtt_topic_t *topic,
-                                   const uint8_t *id,
-                                   size_t id_len,
-                                   int32_t history,
-                                   uint64_t timeout_ms,
-                                   dtt_removal_t **out,
-                                   dtt_error_t **error);
+// Sets this node's name on the topic, which other members see: at most 64 bytes. Several members may have the same name. Any thread.
+// DTT_OK, DTT_INVALID_ARGUMENT (it is too long, or the topic has protocol version 1), DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_set_nick(dtt_topic_t *topic,
+                                const char *nick,
+                                dtt_error_t **error);
 
-// Has the owner collect a removed key's messages again, from `count` keepers of DTT_ID_LEN bytes each, at most 8. Without any, it asks the
-// advertised ones. Whatever these keepers hold of that key becomes valid. It takes up to 30 s. Free the report with dtt_removal_free.
-dtt_status_t dtt_topic_collect_history(dtt_topic_t *topic,
-                                       const uint8_t *id,
-                                       size_t id_len,
-                                       const uint8_t *keepers,
-                                       size_t count,
-                                       dtt_removal_t **out,
-                                       dtt_error_t **error);
+// Sets what this node says of itself to the other members: `length` bytes, at most 1,024. Any thread. DTT_OK, DTT_INVALID_ARGUMENT
+// (it is too long, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_set_status(dtt_topic_t *topic,
+                                  const uint8_t *status,
+                                  size_t length,
+                                  dtt_error_t **error);
 
-// How many of the key's messages and values stay valid. Any thread.
-uint64_t dtt_removal_kept(const dtt_removal_t *removal);
+// The number of members in a list. 0 for NULL. Any thread.
+size_t dtt_members_count(const dtt_members_t *members);
 
-// Whether the owner has yet to finish collecting. It goes on by itself, also after a restart. Any thread.
-bool dtt_removal_is_pending(const dtt_removal_t *removal);
+// The member at this place, from 0 on. It is valid as long as the list. NULL after the last one. Any thread.
+const dtt_member_t *dtt_members_get(const dtt_members_t *members, size_t index);
 
-// A keeper that did not answer, from 0 on: DTT_ID_LEN bytes that are valid as long as the report. NULL after the last one. Messages that
-// only these keepers hold are void until dtt_topic_collect_history reaches them. Any thread.
-const uint8_t *dtt_removal_unanswered(const dtt_removal_t *removal,
-                                      size_t index);
+// Frees a list with its members. NULL is fine. Any thread, also in a forked child.
+void dtt_members_free(dtt_members_t *members);
 
-// Frees a report. NULL is fine. Any thread, also in a forked child.
-void dtt_removal_free(dtt_removal_t *removal);
+// The member's id: DTT_ID_LEN bytes that are valid as long as the member. NULL for NULL. Any thread.
+const uint8_t *dtt_member_id(const dtt_member_t *member);
 
-// Asks one member of a version 2 topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
-// if that is DTT_FOREVER. `member` is its id: DTT_ID_LEN bytes. It need not be a neighbor. Nobody else can read request or answer.
-// Both have at most dtt_topic_max_message_size bytes. Free the answer with dtt_answer_free.
+// The member's name for people, in UTF-8. It is never NULL, and valid as long as the member. Several members may have the same. It is
+// an empty text if the member has set none, or if its version of the library does not tell. Any thread.
+const char *dtt_member_nick(const dtt_member_t *member);
+
+// What the member says of itself: dtt_topic_set_status. It is valid as long as the member. `length` may be NULL. An empty status has
+// a length of 0, and its pointer may have any value. Any thread.
+const uint8_t *dtt_member_status(const dtt_member_t *member,
+                                 size_t *length);
+
+// When the member joined, by its own clock: unix time in milliseconds. 0 if its version of the library does not tell. Any thread.
+uint64_t dtt_member_since_ms(const dtt_member_t *member);
+
+// Sends a request to one member, and waits for its response. Nobody else can read either. `member` is its id, of
+// DTT_ID_LEN bytes.
 //
-// A request goes out once. After DTT_TIMEOUT and DTT_LOST, the other program may have got it, and may have acted on it. Closing the
-// topic or its node wakes this call. Any thread. DTT_OK, DTT_REFUSED, DTT_NOT_A_MEMBER, DTT_UNSUPPORTED, DTT_MEMBER_BUSY, DTT_LOST,
-// DTT_TIMEOUT, DTT_TOO_LARGE, DTT_CLOSED, DTT_INVALID_ARGUMENT (no member's id, this node's own id, or a topic of protocol version
-// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+// The member answers with a handler (dtt_topic_on_request), and need not be a neighbor. If any member with a handler
+// will do, use dtt_topic_request_any. `timeout_ms` may be DTT_FOREVER. Read the response with dtt_answer_data, and
+// free it with dtt_answer_free.
+//
+// A request is sent at most once. After DTT_TIMEOUT, DTT_LOST or DTT_CLOSED, the handler may have acted. After
+// DTT_NOT_A_MEMBER, DTT_UNSUPPORTED or DTT_MEMBER_BUSY, it has not.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_REFUSED: the handler has refused or failed, or the request is too large for the member.
+// - DTT_NOT_A_MEMBER: the member has left, or cannot be reached.
+// - DTT_UNSUPPORTED: the member has no handler, or is closing the topic.
+// - DTT_MEMBER_BUSY: the handler has declined, or too many requests are open.
+// - DTT_LOST: the connection or the member's topic closed before the response.
+// - DTT_TIMEOUT: no response came within `timeout_ms`.
+// - DTT_TOO_LARGE: the request or the response exceeds dtt_topic_max_message_size.
+// - DTT_INVALID_ARGUMENT: the id is invalid, or is this node's own.
+// - DTT_CLOSED: the topic is closed, or closes meanwhile.
+// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 dtt_status_t dtt_topic_request(dtt_topic_t *topic,
                                const uint8_t *member,
                                size_t member_len,
@@ -1582,6 +1708,171 @@ dtt_status_t dtt_request_refuse_as_busy(dtt_request_t *request,
 // Frees a request. If nobody has answered it, this refuses it. NULL is fine. Any thread.
 void dtt_request_free(dtt_request_t *request);
 
+// The ticket of a new managed topic, which only the node with the id `owner` and those that it admits can join. Each needs a secret key of
+// its own, and `log.path` or `state_dir`; the owner needs `log.path`. Free it with dtt_string_free.
+dtt_status_t dtt_ticket_managed(const uint8_t *owner,
+                                size_t owner_len,
+                                char **out,
+                                dtt_error_t **error);
+
+// Creates an invitation: a ticket that admits one key to a managed topic, with a dtt_role_t. Free it with
+// dtt_string_free.
+//
+// It returns once the owner has stored the invitation. Send it to the guest privately, since it contains the topic's
+// secret. The guest passes it to dtt_node_join_ticket while the owner is online. dtt_topic_cancel_invitation revokes
+// an unused invitation.
+//
+// The owner's clock decides when the invitation expires. Only the owner and admins may invite, manage invitations,
+// grant, remove others or collect, and those calls fail in the same ways.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the topic is not managed, the role is invalid, or `expires_ms` is not between 1 s and 365
+//   days.
+// - DTT_REFUSED: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
+//   open.
+// - DTT_NOT_A_MEMBER: the owner cannot be reached.
+// - DTT_LOST: the owner's answer did not arrive. Repeating the call is safe.
+// - DTT_SYSTEM: the owner's disk is full.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_invite(dtt_topic_t *topic, int32_t role, uint64_t expires_ms, char **out, dtt_error_t **error);
+
+// Like dtt_topic_invite, and the guest gets a name of at most 64 bytes, without control characters: see dtt_topic_names.
+dtt_status_t dtt_topic_invite_named(dtt_topic_t *topic,
+                                    int32_t role,
+                                    uint64_t expires_ms,
+                                    const char *name,
+                                    char **out,
+                                    dtt_error_t **error);
+
+// Revokes an invitation. Fails if it has been used.
+dtt_status_t dtt_topic_cancel_invitation(dtt_topic_t *topic, const char *ticket, dtt_error_t **error);
+
+// Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
+dtt_status_t dtt_topic_grant(dtt_topic_t *topic, const uint8_t *ids, size_t count, int32_t role, dtt_error_t **error);
+
+// Like dtt_topic_grant, and each key gets a name as in dtt_topic_invite_named. An empty name deletes the present one.
+dtt_status_t dtt_topic_grant_named(dtt_topic_t *topic,
+                                   const uint8_t *ids,
+                                   size_t count,
+                                   int32_t role,
+                                   const char *name,
+                                   dtt_error_t **error);
+
+// Removes a key for good. Nothing that this node publishes afterward reaches it. A member leaves by removing its own key.
+dtt_status_t dtt_topic_remove(dtt_topic_t *topic,
+                              const uint8_t *id,
+                              size_t id_len,
+                              dtt_error_t **error);
+
+// Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
+dtt_status_t dtt_topic_remove_stolen(dtt_topic_t *topic, const uint8_t *id, size_t id_len, dtt_error_t **error);
+
+// The access list, with the owner first: up to `capacity` ids of DTT_ID_LEN bytes each, and as many dtt_role_t of one byte. `count` gets
+// the length of the whole list. `has_conflict` gets 1 while the owner has yet to merge lists that contradict each other.
+//
+// When this node learns that it was removed, the topic closes, and this gives DTT_REFUSED.
+dtt_status_t dtt_topic_access(const dtt_topic_t *topic,
+                              uint8_t *ids,
+                              uint8_t *roles,
+                              size_t capacity,
+                              size_t *count,
+                              uint64_t *version,
+                              int *has_conflict,
+                              dtt_error_t **error);
+
+// Waits for an access list with a higher version. Gives DTT_TIMEOUT, DTT_CLOSED, or DTT_REFUSED once this node was removed.
+dtt_status_t dtt_topic_wait_access(dtt_topic_t *topic,
+                                   uint64_t version,
+                                   uint64_t timeout_ms,
+                                   dtt_error_t **error);
+
+// Asks the owner for the invitations that can still be used. Free the list with dtt_invitations_free. It fails like dtt_topic_invite.
+dtt_status_t dtt_topic_invitations(dtt_topic_t *topic,
+                                   dtt_invitations_t **out,
+                                   dtt_error_t **error);
+
+// Like dtt_topic_cancel_invitation, by the text of dtt_invitation_handle.
+dtt_status_t dtt_topic_cancel_invitation_by_handle(dtt_topic_t *topic, const char *handle, dtt_error_t **error);
+
+// The number of invitations in a list. 0 for NULL. Any thread.
+size_t dtt_invitations_count(const dtt_invitations_t *invitations);
+
+// The invitation at this place, from 0 on. NULL after the last one. Any thread.
+const dtt_invitation_t *dtt_invitations_get(const dtt_invitations_t *invitations, size_t index);
+
+// Frees a list with its invitations. NULL is fine. Any thread, also in a forked child.
+void dtt_invitations_free(dtt_invitations_t *invitations);
+
+// 16 hexadecimal digits for dtt_topic_cancel_invitation_by_handle. They are no secret, and admit nobody. Never NULL. Any thread.
+const char *dtt_invitation_handle(const dtt_invitation_t *invitation);
+
+// The dtt_role_t that its guest gets. DTT_ROLE_REMOVED for NULL. Any thread.
+int32_t dtt_invitation_role(const dtt_invitation_t *invitation);
+
+// The name that its guest gets, in UTF-8, or an empty text. Never NULL. Any thread.
+const char *dtt_invitation_name(const dtt_invitation_t *invitation);
+
+// The admin that has made it: DTT_ID_LEN bytes. NULL for NULL. Any thread.
+const uint8_t *dtt_invitation_issuer(const dtt_invitation_t *invitation);
+
+// The milliseconds until it expires, as of the time of the list. Any thread.
+uint64_t dtt_invitation_expires_in_ms(const dtt_invitation_t *invitation);
+
+// Lists the names that admins have given to keys, removed ones included. Several keys may have the same name. It asks no other member, and
+// fails like dtt_topic_access. Free the list with dtt_names_free.
+dtt_status_t dtt_topic_names(const dtt_topic_t *topic,
+                             dtt_names_t **out,
+                             dtt_error_t **error);
+
+// The number of keys in a list. 0 for NULL. Any thread.
+size_t dtt_names_count(const dtt_names_t *names);
+
+// The key at this place, from 0 on: DTT_ID_LEN bytes that are valid as long as the list. NULL after the last one. Any thread.
+const uint8_t *dtt_names_id(const dtt_names_t *names,
+                            size_t index);
+
+// The name of the key at this place, in UTF-8. It is valid as long as the list. NULL after the last one. Any thread.
+const char *dtt_names_name(const dtt_names_t *names, size_t index);
+
+// Frees a list of names. NULL is fine. Any thread, also in a forked child.
+void dtt_names_free(dtt_names_t *names);
+
+// Removes another key as dtt_topic_remove does, and keeps the messages that a dtt_kept_history_t names. Then it waits up to `timeout_ms`,
+// which may be DTT_FOREVER, until the owner has collected them. If the key was removed before, it starts no collection. Free the report
+// with dtt_removal_free.
+dtt_status_t dtt_topic_remove_with(dtt_topic_t *topic,
+                                   const uint8_t *id,
+                                   size_t id_len,
+                                   int32_t history,
+                                   uint64_t timeout_ms,
+                                   dtt_removal_t **out,
+                                   dtt_error_t **error);
+
+// Has the owner collect a removed key's messages again, from `count` keepers of DTT_ID_LEN bytes each, at most 8. Without any, it asks the
+// advertised ones. Whatever these keepers hold of that key becomes valid. It takes up to 30 s. Free the report with dtt_removal_free.
+dtt_status_t dtt_topic_collect_history(dtt_topic_t *topic,
+                                       const uint8_t *id,
+                                       size_t id_len,
+                                       const uint8_t *keepers,
+                                       size_t count,
+                                       dtt_removal_t **out,
+                                       dtt_error_t **error);
+
+// How many of the key's messages and values stay valid. Any thread.
+uint64_t dtt_removal_kept(const dtt_removal_t *removal);
+
+// Whether the owner has yet to finish collecting. It goes on by itself, also after a restart. Any thread.
+bool dtt_removal_is_pending(const dtt_removal_t *removal);
+
+// A keeper that did not answer, from 0 on: DTT_ID_LEN bytes that are valid as long as the report. NULL after the last one. Messages that
+// only these keepers hold are void until dtt_topic_collect_history reaches them. Any thread.
+const uint8_t *dtt_removal_unanswered(const dtt_removal_t *removal,
+                                      size_t index);
+
+// Frees a report. NULL is fine. Any thread, also in a forked child.
+void dtt_removal_free(dtt_removal_t *removal);
+
 // The default rotation, which a rotation of your own can use. Writes 32 bytes to `seed`. Any thread, also inside a
 // rotation. DTT_OK, DTT_NULL, DTT_BAD_LENGTH.
 dtt_status_t dtt_rotation_default(const uint8_t *topic_id,
@@ -1620,8 +1911,94 @@ dtt_status_t dtt_join_options_set_schedule(dtt_join_options_t *options,
 // Frees a schedule. Topics that use it go on. NULL is fine. Any thread.
 void dtt_schedule_free(dtt_schedule_t *schedule);
 
-// The name of a status, "CLOSED" for example. "UNKNOWN" if the number is not a status. The text is static. Any thread.
-const char *dtt_status_name(int32_t status);
+// Makes a dtt_call_t. Free it with dtt_call_free. Any thread. DTT_OK, DTT_NULL.
+dtt_status_t dtt_call_new(dtt_call_t **out, dtt_error_t **error);
+
+// Makes functions on this thread return DTT_EMPTY instead of waiting, until the thread calls this with NULL. Any thread. DTT_OK,
+// DTT_BAD_HANDLE.
+dtt_status_t dtt_call_enter(dtt_call_t *call,
+                            dtt_error_t **error);
+
+#if !defined(_WIN32)
+// A descriptor that is readable when a function that has returned DTT_EMPTY should be called again. Sometimes that is too early, and
+// it returns DTT_EMPTY once more. It is not readable while no call is pending.
+//
+// Otherwise like dtt_events_fd: the descriptor belongs to the dtt_call_t, and each call returns the
+// same one. Any thread. DTT_OK, DTT_SYSTEM (no descriptor is left), DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_call_fd(dtt_call_t *call,
+                         int *out,
+                         dtt_error_t **error);
+#endif
+
+// Makes the library call a function whenever the descriptor of dtt_call_fd would become readable. It needs no descriptor, and replaces an
+// earlier callback. If a function has returned DTT_EMPTY before this call, call it once more before you wait for the callback.
+//
+// The callback may still run while dtt_call_free returns. The library calls `destructor` (which may be NULL) with `userdata` exactly once,
+// after the last call. If this function fails, it does not call the destructor. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_call_set_callback(dtt_call_t *call,
+                                   dtt_call_callback_t callback,
+                                   void *userdata,
+                                   dtt_destructor_t destructor,
+                                   dtt_error_t **error);
+
+// Frees a dtt_call_t, and ends what has begun with it and is not done. A thread that has entered it leaves it. It never waits. NULL is
+// fine. Any thread.
+void dtt_call_free(dtt_call_t *call);
+
+// Writes the id of the topic with this name to `id`: DTT_ID_LEN bytes. The name may have any bytes, or none. Any
+// thread. DTT_OK, DTT_NULL.
+dtt_status_t dtt_topic_id_of_name(const uint8_t *name, size_t name_len, uint8_t *id, dtt_error_t **error);
+
+// An id as 64 lower-case hexadecimal digits. Free the text with dtt_string_free. Any thread. DTT_OK, DTT_NULL,
+// DTT_BAD_LENGTH.
+dtt_status_t dtt_id_to_hex(const uint8_t *id, size_t id_len, char **out, dtt_error_t **error);
+
+// Reads an id from its 64 hexadecimal digits, in either case, and writes it to `id`: DTT_ID_LEN bytes. dtt_node_id_check tells whether it
+// can be a node's. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_id_from_hex(const char *text,
+                             uint8_t *id,
+                             dtt_error_t **error);
+
+// Writes a new secret key for a node to `key`: DTT_KEY_LEN random bytes from the system. Any thread. DTT_OK, DTT_NULL,
+// DTT_SYSTEM (the system has no random bytes).
+dtt_status_t dtt_secret_key_generate(uint8_t *key, dtt_error_t **error);
+
+// Writes the id of the node with this secret key to `id`: DTT_ID_LEN bytes. Any thread. DTT_OK, DTT_NULL,
+// DTT_BAD_LENGTH.
+dtt_status_t dtt_secret_key_id(const uint8_t *key, size_t key_len, uint8_t *id, dtt_error_t **error);
+
+// Whether these bytes can be a node's id. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_INVALID_ARGUMENT.
+dtt_status_t dtt_node_id_check(const uint8_t *id, size_t id_len, dtt_error_t **error);
+
+// The present minute: unix time / 60. Any thread.
+uint64_t dtt_unix_minute(void);
+
+// Where the DHT has the records of a topic of protocol version 1 for one minute. They are a mutable item of BEP 44.
+// This writes the item's public key (32 bytes), its salt (32 bytes) and its target (DTT_TARGET_LEN bytes). Each of the
+// three may be NULL. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH.
+dtt_status_t dtt_topic_slot(const uint8_t *topic_id,
+                            size_t topic_id_len,
+                            uint64_t unix_minute,
+                            uint8_t *public_key,
+                            uint8_t *salt,
+                            uint8_t *target,
+                            dtt_error_t **error);
+
+// Frees a text that the library returned as `char *`. NULL is fine. Any thread.
+void dtt_string_free(char *text);
+
+// Makes the library call a function for each log line up to `level` (one of dtt_log_level_t). It applies to the whole
+// process and replaces the present function. The library's own lines come at any level, those of the libraries below
+// it only as errors and warnings. DTT_LOG_OFF or a NULL `callback` ends the log.
+//
+// When the callback was replaced and its last call has returned, the library calls `destructor` (which may be NULL)
+// with `userdata`, exactly once. If this function fails, it does not call the destructor. Any thread, but not inside a
+// log callback. DTT_OK, DTT_UNKNOWN_OPTION, DTT_BUSY (the process has another subscriber of Rust's `tracing`).
+dtt_status_t dtt_log_set_callback(int32_t level,
+                                  dtt_log_callback_t callback,
+                                  void *userdata,
+                                  dtt_destructor_t destructor,
+                                  dtt_error_t **error);
 
 // Starts a testnet of `nodes` nodes: 2 to 256, or 0 for 16. The call takes about a second. Free the testnet with
 // dtt_testnet_free. Any thread. DTT_OK, DTT_NULL, DTT_INVALID_ARGUMENT, DTT_BIND, DTT_SYSTEM.
@@ -1637,270 +2014,6 @@ dtt_status_t dtt_testnet_config(const dtt_testnet_t *testnet, dtt_config_t **out
 
 // Ends a testnet. NULL is fine. Any thread.
 void dtt_testnet_free(dtt_testnet_t *testnet);
-
-// Makes the ticket of a new version 2 topic, which nobody can guess. Whoever has the ticket can join with dtt_node_join_ticket.
-//
-// A ticket is a text that begins with "dtt". It is as secret as a topic's secret: show it only to people who should be
-// members. People see the `name`, which has no other effect. It has at most 255 bytes and no control characters, and
-// may be NULL. Free the ticket with dtt_string_free. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
-dtt_status_t dtt_ticket_create(const char *name,
-                               char **out,
-                               dtt_error_t **error);
-
-// Makes the ticket of the version 2 topic that dtt_node_join joins by this name and secret. The name has to be UTF-8
-// with at most 255 bytes and no control characters, and people see it. Otherwise like dtt_ticket_create. The call
-// takes some tens of milliseconds, since the secret is stretched. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL,
-// DTT_BAD_LENGTH, DTT_BAD_UTF8.
-dtt_status_t dtt_ticket_from_secret(const uint8_t *name,
-                                    size_t name_len,
-                                    const uint8_t *secret,
-                                    size_t secret_len,
-                                    char **out,
-                                    dtt_error_t **error);
-
-// Whether a text is a ticket. The message says what is wrong, and repeats at most one character of the text. Upper
-// case and spaces around a ticket are fine, here and in every function that takes a ticket. Any thread. DTT_OK,
-// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
-dtt_status_t dtt_ticket_check(const char *ticket, dtt_error_t **error);
-
-// The name in a ticket, for people to see. It is an empty text if the ticket has no name. Whoever passes a ticket on
-// can change the name. Free the text with dtt_string_free. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL,
-// DTT_BAD_UTF8.
-dtt_status_t dtt_ticket_name(const char *ticket, char **out, dtt_error_t **error);
-
-// Writes whether a ticket is of a managed topic, and if so its owner to `owner`: DTT_ID_LEN bytes. Any thread. DTT_OK,
-// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
-dtt_status_t dtt_ticket_owner(const char *ticket, bool *is_managed, uint8_t *owner, dtt_error_t **error);
-
-// Writes whether a ticket comes from dtt_topic_invite. Only the owner knows whether it can still be used. Any thread. DTT_OK,
-// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
-dtt_status_t dtt_ticket_is_invitation(const char *ticket,
-                                      bool *out,
-                                      dtt_error_t **error);
-
-// Takes an event queue for the caller alone. The first queue of a handle has collected events since the topic was
-// joined. Until it is taken, it keeps the last 4 MiB of messages. Each further queue begins with the present state and
-// neighbors. On a closed topic, a queue ends after the events in it. Free the queue with dtt_events_free. Any thread.
-// DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_subscribe(dtt_topic_t *topic, dtt_events_t **out, dtt_error_t **error);
-
-// Sends a message to the whole swarm: `length` bytes, which are copied. dtt_topic_max_message_size is the limit.
-//
-// Members receive it in order, each once. If gossip loses it, they fetch it from each other. Members also fetch a
-// content that does not fit into a gossip message.
-//
-// Without a neighbor nobody hears the message, although the call returns DTT_OK. So call dtt_topic_wait_joined first.
-// A member that joins later gets it only within `delivery.recent` (3 s), or if it asks for earlier messages (`delivery.history`).
-//
-// On a topic of protocol version 1, nobody fetches messages, and an identical payload within about 90 s is dropped as a
-// duplicate.
-//
-// The call returns when the gossip layer has taken the message. If that takes longer than the option
-// `timeouts.broadcast_timeout` (5 s by default), it returns DTT_TIMEOUT. Any thread. DTT_OK, DTT_TOO_LARGE,
-// DTT_CLOSED, DTT_TIMEOUT, DTT_GOSSIP, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_broadcast(dtt_topic_t *topic,
-                                 const uint8_t *data,
-                                 size_t length,
-                                 dtt_error_t **error);
-
-// Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and 4,057 on
-// a topic of protocol version 1. Otherwise like dtt_topic_broadcast.
-dtt_status_t dtt_topic_broadcast_neighbors(dtt_topic_t *topic,
-                                           const uint8_t *data,
-                                           size_t length,
-                                           dtt_error_t **error);
-
-// Joins peers that the application knows. `ids` has `count` ids of DTT_ID_LEN bytes, one after another. Each join may
-// make the peer drop a neighbor of its own, so do not repeat it in a loop. Any thread. DTT_OK, DTT_CLOSED,
-// DTT_TIMEOUT, DTT_GOSSIP, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_join_peers(dtt_topic_t *topic, const uint8_t *ids, size_t count, dtt_error_t **error);
-
-// Joins a peer that the application knows by its id (DTT_ID_LEN bytes) and its addresses. These are relay URLs and IP
-// addresses with ports, with commas between them, as dtt_node_addresses returns them. They may be NULL. Otherwise like
-// dtt_topic_join_peers. It can also return DTT_BAD_UTF8.
-dtt_status_t dtt_topic_join_peer(dtt_topic_t *topic,
-                                 const uint8_t *id,
-                                 size_t id_len,
-                                 const char *addresses,
-                                 dtt_error_t **error);
-
-// Writes the ids of up to `capacity` direct neighbors to `ids` (DTT_ID_LEN bytes each), and the number of all of them
-// to `count`. If `capacity` is 0, `ids` may be NULL. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_neighbors(const dtt_topic_t *topic,
-                                 uint8_t *ids,
-                                 size_t capacity,
-                                 size_t *count,
-                                 dtt_error_t **error);
-
-// The state of the topic. DTT_STATE_CLOSED if the argument is not a topic. Any thread.
-dtt_state_t dtt_topic_state(const dtt_topic_t *topic);
-
-// Waits until the topic has a neighbor, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER.
-// After the limit, the error message says how far joining came, and the topic goes on looking. Closing the topic or
-// its node wakes this call. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_wait_joined(dtt_topic_t *topic, uint64_t timeout_ms, dtt_error_t **error);
-
-// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a version 2 topic it follows from the secret, and nobody can get
-// in with it. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_id(const dtt_topic_t *topic, uint8_t *id, dtt_error_t **error);
-
-// The version of the protocol that the topic speaks. It is 2 by default, otherwise 1. 0 if the argument is
-// not a topic. Any thread.
-uint32_t dtt_topic_protocol(const dtt_topic_t *topic);
-
-// Makes a ticket for a version 2 topic, which lets others in without its name and secret; see dtt_ticket_create.
-//
-// With `addresses` it names this node, and up to 7 of its neighbors, and where they can be reached now. Whoever joins
-// with the ticket dials them at once and also looks in the DHT. The option `address_hints` limits which addresses of
-// this node it names. Free the ticket with dtt_string_free. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE,
-// DTT_INVALID_ARGUMENT on a topic of protocol version 1.
-dtt_status_t dtt_topic_ticket(const dtt_topic_t *topic, bool addresses, char **out, dtt_error_t **error);
-
-// The most bytes that dtt_topic_broadcast takes: the option `delivery.max_payload`, 1,048,576 by default. On a topic
-// of protocol version 1 it is the most that one gossip message carries, 4,057 by default. 0 if the argument is not a
-// topic. Any thread.
-size_t dtt_topic_max_message_size(const dtt_topic_t *topic);
-
-// Writes the topic's statistics to `values`, each at its place in dtt_topic_stat_t. `count` is the number of places in
-// `values`, usually DTT_TOPIC_STATS. Places that this library does not know get DTT_NEVER. Any thread. DTT_OK,
-// DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_stats(const dtt_topic_t *topic, uint64_t *values, size_t count, dtt_error_t **error);
-
-// Writes the statistics of the topic's DHT client to `values`, each at its place in dtt_node_stat_t, as dtt_node_stats
-// does. Any thread. The call may block for a moment. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_dht_health(const dtt_topic_t *topic, uint64_t *values, size_t count, dtt_error_t **error);
-
-// Closes the topic with all its handles, and tells the neighbors. Calls that wait return DTT_CLOSED. Events in its
-// queues can still be received.
-//
-// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
-// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
-// The call also waits until the topic's log is closed, however long the disk takes.
-// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
-// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
-dtt_status_t dtt_topic_close(dtt_topic_t *topic,
-                             dtt_error_t **error);
-
-// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
-// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
-dtt_status_t dtt_topic_close_async(dtt_topic_t *topic,
-                                   dtt_error_t **error);
-
-// Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
-// fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
-void dtt_topic_free(dtt_topic_t *topic);
-
-// Gives a key a new value on every member: `length` bytes, at most 65,536, which are copied. A key has 1 to 255 bytes without `+` or `#`,
-// and `/` separates its levels. Of concurrent writes, the same one wins everywhere.
-//
-// With a log, the call works offline. Without a log, the first write waits until the node has caught up with another member. With
-// `stores` from 1 to 8, the call also waits until so many keepers have the write on disk. With 0, it waits for one keeper or, if none can
-// be reached, for any member. With DTT_NO_STORES it waits for neither. `timeout_ms` limits the whole call, and may be DTT_FOREVER. After
-// DTT_TIMEOUT, dtt_error_is_written says whether the write has happened.
-//
-// Any thread. DTT_OK, DTT_TOO_LARGE, DTT_REFUSED (the table would exceed the option `values.size`, or this node may not write),
-// DTT_TIMEOUT, DTT_UNSUPPORTED (all reachable members are of releases without values), DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, the
-// stores, or a topic of protocol version 1), DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_set(dtt_topic_t *topic,
-                           const char *key,
-                           const uint8_t *data,
-                           size_t length,
-                           int32_t stores,
-                           uint64_t timeout_ms,
-                           dtt_error_t **error);
-
-// Deletes a key's value on every member. It is a write like dtt_topic_set, with the same statuses.
-dtt_status_t dtt_topic_delete(dtt_topic_t *topic,
-                              const char *key,
-                              int32_t stores,
-                              uint64_t timeout_ms,
-                              dtt_error_t **error);
-
-// The value that this node has for a key now. It asks no other member. If the key has no value, the call returns DTT_OK and writes NULL.
-// Free the value with dtt_value_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, or a topic of protocol version 1),
-// DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE.
-dtt_status_t dtt_topic_get(const dtt_topic_t *topic,
-                           const char *key,
-                           dtt_value_t **out,
-                           dtt_error_t **error);
-
-// Catches up with the neighbors and the reachable keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
-// level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
-//
-// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),
-// DTT_REFUSED (they have more values than this node has room for), and the statuses of dtt_topic_get.
-dtt_status_t dtt_topic_values(dtt_topic_t *topic,
-                              const char *filter,
-                              uint64_t timeout_ms,
-                              dtt_values_t **out,
-                              dtt_error_t **error);
-
-// Like dtt_topic_values, with what this node has now. It asks no other member, so it works offline. The statuses are those of
-// dtt_topic_get.
-dtt_status_t dtt_topic_local_values(const dtt_topic_t *topic,
-                                    const char *filter,
-                                    dtt_values_t **out,
-                                    dtt_error_t **error);
-
-// Watches the values that match a filter: first come those that this node has now, and then each change, this node's own too. A reader
-// that is slow skips intermediate values of a key, and always gets the last one. Free the watch with dtt_watch_free. The statuses are
-// those of dtt_topic_get.
-dtt_status_t dtt_topic_watch(dtt_topic_t *topic,
-                             const char *filter,
-                             dtt_watch_t **out,
-                             dtt_error_t **error);
-
-// Waits for the next value, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER. Free the value with
-// dtt_value_free. An event loop calls this inside a dtt_call_t; freeing that loses no value. Several threads may call this at once.
-// dtt_watch_close, dtt_topic_close and dtt_node_close wake them. DTT_OK, DTT_TIMEOUT, DTT_CLOSED (the watch has ended), DTT_NULL,
-// DTT_BAD_HANDLE.
-dtt_status_t dtt_watch_next(dtt_watch_t *watch,
-                            uint64_t timeout_ms,
-                            dtt_value_t **out,
-                            dtt_error_t **error);
-
-// Ends a watch, and drops the values in it. Calls that wait return DTT_CLOSED. Closing twice is fine. It never waits. Any thread. DTT_OK,
-// DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_watch_close(dtt_watch_t *watch,
-                             dtt_error_t **error);
-
-// Frees a watch, and never waits. NULL is fine. Any thread. No other thread may be in a call with this watch.
-void dtt_watch_free(dtt_watch_t *watch);
-
-// The number of values in a list. 0 for NULL. Any thread.
-size_t dtt_values_count(const dtt_values_t *values);
-
-// The value at this place, from 0 on. It belongs to the list, and is valid as long as that. NULL after the last one. Any thread.
-const dtt_value_t *dtt_values_get(const dtt_values_t *values,
-                                  size_t index);
-
-// Frees a list with its values. NULL is fine. Any thread, also in a forked child.
-void dtt_values_free(dtt_values_t *values);
-
-// The value's key, in UTF-8. It is never NULL, and valid as long as the value. Any thread.
-const char *dtt_value_key(const dtt_value_t *value);
-
-// The value's content. It is valid as long as the value. `length` may be NULL. If the content is empty or deleted, the length is 0, and
-// the pointer may have any value. Any thread.
-const uint8_t *dtt_value_data(const dtt_value_t *value,
-                              size_t *length);
-
-// Whether the key was deleted. Only a watch gives such a value. Any thread.
-bool dtt_value_is_deleted(const dtt_value_t *value);
-
-// Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first catch-up
-// with another member. False outside of a watch. Any thread.
-bool dtt_value_is_replayed(const dtt_value_t *value);
-
-// The member that wrote the value, as its signature proves: DTT_ID_LEN bytes that are valid as long as the value. NULL for NULL. Any
-// thread.
-const uint8_t *dtt_value_author(const dtt_value_t *value);
-
-// When the value was written, by its author's clock, which may be wrong: unix time in milliseconds, in the year 9999 at most. Any thread.
-uint64_t dtt_value_sent_at_ms(const dtt_value_t *value);
-
-// Frees a value of dtt_topic_get or dtt_watch_next. NULL is fine. Any thread, also in a forked child.
-void dtt_value_free(dtt_value_t *value);
 
 // The version of the library that runs, "0.1.0" for example. The text is static. Any thread.
 const char *dtt_version(void);

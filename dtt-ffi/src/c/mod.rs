@@ -6,41 +6,63 @@
 // they have no `Debug`.
 #![allow(non_camel_case_types, clippy::missing_safety_doc, missing_debug_implementations)]
 
-mod access;
-mod call;
-mod callback;
-mod config;
-mod entry;
-mod error;
-mod event;
+// cbindgen writes the functions of dtt.h in the order of these modules, which is the order in which a user meets them.
+// rustfmt sorts only between blank lines.
+
+// A first program.
+mod node;
+mod topic;
+
 mod events;
 #[cfg(windows)]
 mod events_handle;
-mod fault;
-mod handle;
-mod ids;
-mod invitations;
+
+mod event;
+
+mod error;
+mod status;
+
+// Options and tickets.
+mod config;
 mod join_options;
-mod log;
-mod member;
-mod members;
-mod names;
-mod node;
-/// cbindgen:ignore
-mod old;
+mod ticket;
+
+// Confirmations, logs and retained values.
 mod persistence;
-mod removal;
+mod values;
+
+// Presence and requests.
+mod members;
+
+mod member;
 mod requests;
+
+// Managed topics.
+mod access;
+mod invitations;
+mod names;
+mod removal;
+
+// Changing a secret.
 mod rotation;
 mod schedule;
+
+// Utilities.
+mod call;
+mod ids;
+mod log;
+mod testnet;
+mod version;
+
+// No function of dtt.h.
+mod callback;
+mod entry;
+mod fault;
+mod handle;
+/// cbindgen:ignore
+mod old;
 mod stat_places;
 mod stats;
-mod status;
-mod testnet;
-mod ticket;
-mod topic;
-mod values;
-mod version;
 
 pub use access::*;
 pub use call::*;

@@ -106,28 +106,6 @@ pub unsafe extern "C" fn dtt_node_join(
     })
 }
 
-/// Joins a topic of protocol version 1 by its id (DTT_ID_LEN bytes), whatever the option `protocol` says. Otherwise like
-/// dtt_node_join.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_join_id(
-    node: *mut dtt_node_t,
-    id: *const u8,
-    id_len: usize,
-    secret: *const u8,
-    secret_len: usize,
-    options: *const dtt_join_options_t,
-    out: *mut *mut dtt_topic_t,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let node = handle::borrow(node, "node")?;
-        let id = TopicId::from_hash(&handle::array(id, id_len, "id")?);
-        let place = (id.hash(), handle::bytes(secret, secret_len, "secret")?);
-        let secret = Zeroizing::new(place.1.to_vec());
-        node.join(place, options, out, move |node, options| async move { node.join_id(id, secret, options).await })
-    })
-}
-
 /// Joins a version 2 topic by a ticket (see dtt_ticket_create), whatever the option `protocol` says. If the ticket names
 /// nodes, the topic dials them at once and also looks in the DHT. Otherwise like dtt_node_join. It can also return
 /// DTT_BAD_UTF8.
@@ -147,6 +125,28 @@ pub unsafe extern "C" fn dtt_node_join_ticket(
         let text = handle::text(ticket, "ticket")?;
         let ticket = ticket::read(ticket)?;
         node.join(text, options, out, |node, options| async move { node.join_ticket(&ticket, options).await })
+    })
+}
+
+/// Joins a topic of protocol version 1 by its id (DTT_ID_LEN bytes), whatever the option `protocol` says. Otherwise like
+/// dtt_node_join.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_join_id(
+    node: *mut dtt_node_t,
+    id: *const u8,
+    id_len: usize,
+    secret: *const u8,
+    secret_len: usize,
+    options: *const dtt_join_options_t,
+    out: *mut *mut dtt_topic_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let node = handle::borrow(node, "node")?;
+        let id = TopicId::from_hash(&handle::array(id, id_len, "id")?);
+        let place = (id.hash(), handle::bytes(secret, secret_len, "secret")?);
+        let secret = Zeroizing::new(place.1.to_vec());
+        node.join(place, options, out, move |node, options| async move { node.join_id(id, secret, options).await })
     })
 }
 
@@ -188,6 +188,98 @@ impl dtt_node_t {
         out.give(topic);
         Ok(())
     }
+}
+
+/// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
+/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
+/// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
+///
+/// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
+/// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_sync(
+    node: *const dtt_node_t,
+    timeout_ms: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let after = Duration::from_millis(timeout_ms);
+        let report =
+            handle::borrow(node, "node")?.run((), move |node| async move { node.sync_report(after).await })??;
+        match report.outcome {
+            SyncOutcome::Complete => Ok(()),
+            SyncOutcome::TimedOut => Err(Error::Timeout { what: "sync", after }.into()),
+            other => Err(Fault::new(dtt_status_t::DTT_TIMEOUT, format!("sync ended unfinished: {}", other.name()))),
+        }
+    })
+}
+
+/// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
+///
+/// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new messages
+/// and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise it ends
+/// after `timeout_ms` (which may be DTT_FOREVER), or earlier if it cannot finish. A topic without another member is
+/// never complete.
+///
+/// Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
+/// "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
+/// "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more. Free `outcome` with
+/// dtt_string_free.
+///
+/// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or check
+/// `keeper_answered`, which says whether one has answered on every topic.
+///
+/// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
+/// the time limit.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_CLOSED: the node is closed. An incomplete outcome is no error.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_sync_report(
+    node: *const dtt_node_t,
+    timeout_ms: u64,
+    outcome: *mut *mut c_char,
+    keeper_answered: *mut bool,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (node, limit) = (handle::borrow(node, "node")?, Duration::from_millis(timeout_ms));
+        let (outcome, keeper_answered) = (Out::new(outcome, "outcome")?, Out::new(keeper_answered, "keeper_answered")?);
+        let report = node.run((), move |node| async move { node.sync_report(limit).await })??;
+        outcome.give_text(report.outcome.name().to_owned());
+        keeper_answered.set(report.keeper_answered);
+        Ok(())
+    })
+}
+
+/// Closes the node and all its topics, and tells the peers. Calls that wait for an event or for a neighbor return
+/// DTT_CLOSED, and so do further calls. Events in the queues can still be received. Closing frees the node's ports.
+///
+/// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
+/// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
+/// one begins. The call also waits until the logs are closed, however long the disk takes.
+/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
+/// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || handle::borrow(node, "node")?.close())
+}
+
+/// dtt_node_close for an event loop: see dtt_topic_close_async.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_close_async(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || {
+        let node = handle::borrow(node, "node")?.clone();
+        call::unblock(node.node.id(), move || node.close())
+    })
+}
+
+/// Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
+/// may be in a call with this node.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_free(node: *mut dtt_node_t) {
+    release(|| drop(handle::take(node)));
 }
 
 /// Writes the node's id, which is its public key, to `id`: DTT_ID_LEN bytes. Any thread. DTT_OK, DTT_NULL,
@@ -292,75 +384,6 @@ pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *
     entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.suspend().await }))
 }
 
-/// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
-/// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
-///
-/// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
-/// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_sync(
-    node: *const dtt_node_t,
-    timeout_ms: u64,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let after = Duration::from_millis(timeout_ms);
-        let report =
-            handle::borrow(node, "node")?.run((), move |node| async move { node.sync_report(after).await })??;
-        match report.outcome {
-            SyncOutcome::Complete => Ok(()),
-            SyncOutcome::TimedOut => Err(Error::Timeout { what: "sync", after }.into()),
-            other => Err(Fault::new(dtt_status_t::DTT_TIMEOUT, format!("sync ended unfinished: {}", other.name()))),
-        }
-    })
-}
-
-/// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
-///
-/// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new messages
-/// and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise it ends
-/// after `timeout_ms` (which may be DTT_FOREVER), or earlier if it cannot finish. A topic without another member is
-/// never complete.
-///
-/// Call it again after "timed_out", "interrupted" or "keeper_lost". Do not repeat it blindly: only one call reports
-/// "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
-/// "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more. Free `outcome` with
-/// dtt_string_free.
-///
-/// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or check
-/// `keeper_answered`, which says whether one has answered on every topic.
-///
-/// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
-/// the time limit.
-///
-/// Any thread. Returns DTT_OK, or:
-/// - DTT_CLOSED: the node is closed. An incomplete outcome is no error.
-/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_sync_report(
-    node: *const dtt_node_t,
-    timeout_ms: u64,
-    outcome: *mut *mut c_char,
-    keeper_answered: *mut bool,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let (node, limit) = (handle::borrow(node, "node")?, Duration::from_millis(timeout_ms));
-        let (outcome, keeper_answered) = (Out::new(outcome, "outcome")?, Out::new(keeper_answered, "keeper_answered")?);
-        let report = node.run((), move |node| async move { node.sync_report(limit).await })??;
-        outcome.give_text(report.outcome.name().to_owned());
-        keeper_answered.set(report.keeper_answered);
-        Ok(())
-    })
-}
-
-/// Whether the node is suspended. False if the argument is not a node. Any thread.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_is_suspended(node: *const dtt_node_t) -> bool {
-    answer(false, || Ok(handle::borrow(node, "node")?.node.is_suspended()))
-}
-
 /// Ends a pause or a suspension. Topics without neighbors look for one at once, records are published again, and the sockets check
 /// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
@@ -374,37 +397,14 @@ pub unsafe extern "C" fn dtt_node_is_paused(node: *const dtt_node_t) -> bool {
     answer(false, || Ok(handle::borrow(node, "node")?.node.is_paused()))
 }
 
+/// Whether the node is suspended. False if the argument is not a node. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_is_suspended(node: *const dtt_node_t) -> bool {
+    answer(false, || Ok(handle::borrow(node, "node")?.node.is_suspended()))
+}
+
 /// Whether the node is closed. True if the argument is not a node. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_is_closed(node: *const dtt_node_t) -> bool {
     answer(true, || Ok(handle::borrow(node, "node")?.node.is_closed()))
-}
-
-/// Closes the node and all its topics, and tells the peers. Calls that wait for an event or for a neighbor return
-/// DTT_CLOSED, and so do further calls. Events in the queues can still be received. Closing frees the node's ports.
-///
-/// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
-/// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
-/// one begins. The call also waits until the logs are closed, however long the disk takes.
-/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
-/// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || handle::borrow(node, "node")?.close())
-}
-
-/// dtt_node_close for an event loop: see dtt_topic_close_async.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_close_async(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || {
-        let node = handle::borrow(node, "node")?.clone();
-        call::unblock(node.node.id(), move || node.close())
-    })
-}
-
-/// Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
-/// may be in a call with this node.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_node_free(node: *mut dtt_node_t) {
-    release(|| drop(handle::take(node)));
 }

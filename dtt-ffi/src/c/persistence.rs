@@ -18,6 +18,90 @@ use super::{
     topic::{dtt_topic_t, on_heap, payload},
 };
 
+/// Like dtt_topic_broadcast, and tells the message's id: its author (DTT_ID_LEN bytes, this node), its session and its number, as
+/// dtt_event_author, dtt_event_session and dtt_event_number tell them to others. It can also return DTT_INVALID_ARGUMENT, on a topic of
+/// protocol version 1.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_post(
+    topic: *mut dtt_topic_t,
+    data: *const u8,
+    length: usize,
+    author: *mut u8,
+    session: *mut u64,
+    number: *mut u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let topic = handle::borrow(topic, "topic")?;
+        let author = handle::room(author, DTT_ID_LEN, "author")?;
+        let (session, number) = (Out::new(session, "session")?, Out::new(number, "number")?);
+        let data = payload(data, length, topic.topic.max_message_size())?;
+        let id = topic.send(data, |topic, data| async move { on_heap(|| topic.post(data)).await })?;
+        author.copy_from_slice(id.author.as_bytes());
+        session.set(id.session);
+        number.set(id.number);
+        Ok(())
+    })
+}
+
+/// Waits until other members have a message that this node has published. dtt_topic_post gives its author (DTT_ID_LEN
+/// bytes), session and number.
+///
+/// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
+/// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the
+/// topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
+/// message, for a member without a log to deliver it. Leaves confirm nothing.
+///
+/// `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_TIMEOUT: too few confirmations came within `timeout_ms`. The message may still arrive, and the call can be
+///   repeated.
+/// - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_confirm(
+    topic: *mut dtt_topic_t,
+    author: *const u8,
+    author_len: usize,
+    session: u64,
+    number: u64,
+    stores: usize,
+    timeout_ms: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let topic = handle::borrow(topic, "topic")?;
+        let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
+        let (id, limit) = (MessageId::new(author, session, number), time_limit(timeout_ms));
+        Ok(topic.run((id, stores), move |topic| async move { topic.confirm(id, stores, limit).await })??)
+    })
+}
+
+/// Lists the members that have a message, or whose programs were told of it, as far as they answer within some seconds. The message is
+/// named by its author (DTT_ID_LEN bytes), session and number. Members with an older version of the library are left out. Free the list
+/// with dtt_members_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version
+/// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_holders(
+    topic: *mut dtt_topic_t,
+    author: *const u8,
+    author_len: usize,
+    session: u64,
+    number: u64,
+    out: *mut *mut dtt_members_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
+        let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
+        let id = MessageId::new(author, session, number);
+        out.give(dtt_members_t::new(topic.run(id, move |topic| async move { topic.holders(id).await })??));
+        Ok(())
+    })
+}
+
 /// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
 ///
 /// It returns at once. Pass the dtt_event_cursor of the last message that the program has handled, or 0 for the whole
@@ -42,6 +126,18 @@ pub unsafe extern "C" fn dtt_topic_subscribe_after(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     read_log(topic, |topic| topic.subscribe_after(cursor), out, error)
+}
+
+/// The place of the message of a DTT_EVENT_RECEIVED in the topic's log. A program that saves it goes on behind this message after a
+/// restart: dtt_topic_subscribe_after. 0 for other events, and for queues of dtt_topic_subscribe. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_event_cursor(event: *const dtt_event_t) -> u64 {
+    peek(0, || {
+        Ok(match handle::borrow(event, "event")?.event() {
+            Event::Received(message) => message.cursor.unwrap_or_default(),
+            _ => 0,
+        })
+    })
 }
 
 /// Like dtt_topic_subscribe_after, but the queue ends behind what the log has now: receiving then returns DTT_CLOSED. It waits for no
@@ -127,101 +223,5 @@ pub unsafe extern "C" fn dtt_topic_cursor_before(
         let (cursor, topic) = (Out::new(cursor, "cursor")?, handle::borrow(topic, "topic")?);
         cursor.set(topic.topic.cursor_before(count)?);
         Ok(())
-    })
-}
-
-/// The place of the message of a DTT_EVENT_RECEIVED in the topic's log. A program that saves it goes on behind this message after a
-/// restart: dtt_topic_subscribe_after. 0 for other events, and for queues of dtt_topic_subscribe. Any thread.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_event_cursor(event: *const dtt_event_t) -> u64 {
-    peek(0, || {
-        Ok(match handle::borrow(event, "event")?.event() {
-            Event::Received(message) => message.cursor.unwrap_or_default(),
-            _ => 0,
-        })
-    })
-}
-
-/// Like dtt_topic_broadcast, and tells the message's id: its author (DTT_ID_LEN bytes, this node), its session and its number, as
-/// dtt_event_author, dtt_event_session and dtt_event_number tell them to others. It can also return DTT_INVALID_ARGUMENT, on a topic of
-/// protocol version 1.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_post(
-    topic: *mut dtt_topic_t,
-    data: *const u8,
-    length: usize,
-    author: *mut u8,
-    session: *mut u64,
-    number: *mut u64,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let topic = handle::borrow(topic, "topic")?;
-        let author = handle::room(author, DTT_ID_LEN, "author")?;
-        let (session, number) = (Out::new(session, "session")?, Out::new(number, "number")?);
-        let data = payload(data, length, topic.topic.max_message_size())?;
-        let id = topic.send(data, |topic, data| async move { on_heap(|| topic.post(data)).await })?;
-        author.copy_from_slice(id.author.as_bytes());
-        session.set(id.session);
-        number.set(id.number);
-        Ok(())
-    })
-}
-
-/// Lists the members that have a message, or whose programs were told of it, as far as they answer within some seconds. The message is
-/// named by its author (DTT_ID_LEN bytes), session and number. Members with an older version of the library are left out. Free the list
-/// with dtt_members_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version
-/// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_holders(
-    topic: *mut dtt_topic_t,
-    author: *const u8,
-    author_len: usize,
-    session: u64,
-    number: u64,
-    out: *mut *mut dtt_members_t,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
-        let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
-        let id = MessageId::new(author, session, number);
-        out.give(dtt_members_t::new(topic.run(id, move |topic| async move { topic.holders(id).await })??));
-        Ok(())
-    })
-}
-
-/// Waits until other members have a message that this node has published. dtt_topic_post gives its author (DTT_ID_LEN
-/// bytes), session and number.
-///
-/// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
-/// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the
-/// topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
-/// message, for a member without a log to deliver it. Leaves confirm nothing.
-///
-/// `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
-///
-/// Any thread. Returns DTT_OK, or:
-/// - DTT_TIMEOUT: too few confirmations came within `timeout_ms`. The message may still arrive, and the call can be
-///   repeated.
-/// - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
-/// - DTT_CLOSED: the topic is closed.
-/// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_confirm(
-    topic: *mut dtt_topic_t,
-    author: *const u8,
-    author_len: usize,
-    session: u64,
-    number: u64,
-    stores: usize,
-    timeout_ms: u64,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let topic = handle::borrow(topic, "topic")?;
-        let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
-        let (id, limit) = (MessageId::new(author, session, number), time_limit(timeout_ms));
-        Ok(topic.run((id, stores), move |topic| async move { topic.confirm(id, stores, limit).await })??)
     })
 }

@@ -106,29 +106,23 @@ pub(super) fn on_heap<F: Future>(make: impl FnOnce() -> F) -> Pin<Box<F>> {
     Box::pin(make())
 }
 
-/// Creates a subscriber with its own event queue.
-///
-/// It returns at once. Read the events with dtt_events_recv or dtt_events_set_callback, and free the queue with
-/// dtt_events_free. When the topic closes, the queue ends after the events in it.
-///
-/// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
-/// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
-///
-/// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
-/// DTT_EVENT_LAGGED. To resume after a restart, use dtt_topic_subscribe_after.
-///
-/// Any thread. Returns DTT_OK, or:
-/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+/// Waits until the topic has a neighbor, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER.
+/// After the limit, the error message says how far joining came, and the topic goes on looking. Closing the topic or
+/// its node wakes this call. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_subscribe(
+pub unsafe extern "C" fn dtt_topic_wait_joined(
     topic: *mut dtt_topic_t,
-    out: *mut *mut dtt_events_t,
+    timeout_ms: u64,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
-        out.give(dtt_events_t::new(&topic.topic, topic.listeners.clone()));
-        Ok(())
+        let topic = handle::borrow(topic, "topic")?;
+        Ok(topic.run((), move |topic| async move {
+            match timeout_ms {
+                u64::MAX => topic.joined().await,
+                limit => topic.joined_within(Duration::from_millis(limit)).await,
+            }
+        })??)
     })
 }
 
@@ -164,6 +158,62 @@ pub unsafe extern "C" fn dtt_topic_broadcast(
         let data = payload(data, length, topic.topic.max_message_size())?;
         topic.send(data, |topic, data| async move { on_heap(|| topic.broadcast(data)).await })
     })
+}
+
+/// Creates a subscriber with its own event queue.
+///
+/// It returns at once. Read the events with dtt_events_recv or dtt_events_set_callback, and free the queue with
+/// dtt_events_free. When the topic closes, the queue ends after the events in it.
+///
+/// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
+/// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
+///
+/// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
+/// DTT_EVENT_LAGGED. To resume after a restart, use dtt_topic_subscribe_after.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_subscribe(
+    topic: *mut dtt_topic_t,
+    out: *mut *mut dtt_events_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
+        out.give(dtt_events_t::new(&topic.topic, topic.listeners.clone()));
+        Ok(())
+    })
+}
+
+/// Closes the topic with all its handles, and tells the neighbors. Calls that wait return DTT_CLOSED. Events in its
+/// queues can still be received.
+///
+/// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
+/// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
+/// The call also waits until the topic's log is closed, however long the disk takes.
+/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
+/// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_close(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || handle::borrow(topic, "topic")?.close())
+}
+
+/// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
+/// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_close_async(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || {
+        let topic = handle::borrow(topic, "topic")?.clone();
+        call::unblock(topic.topic.instance(), move || topic.close())
+    })
+}
+
+/// Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
+/// fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_free(topic: *mut dtt_topic_t) {
+    release(|| drop(handle::take(topic)));
 }
 
 /// Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and 4,057 on
@@ -264,26 +314,6 @@ pub unsafe extern "C" fn dtt_topic_state(topic: *const dtt_topic_t) -> dtt_state
     answer(dtt_state_t::DTT_STATE_CLOSED, || Ok(state_of(handle::borrow(topic, "topic")?.topic.state())))
 }
 
-/// Waits until the topic has a neighbor, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER.
-/// After the limit, the error message says how far joining came, and the topic goes on looking. Closing the topic or
-/// its node wakes this call. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_wait_joined(
-    topic: *mut dtt_topic_t,
-    timeout_ms: u64,
-    error: *mut *mut dtt_error_t,
-) -> dtt_status_t {
-    entry(error, || {
-        let topic = handle::borrow(topic, "topic")?;
-        Ok(topic.run((), move |topic| async move {
-            match timeout_ms {
-                u64::MAX => topic.joined().await,
-                limit => topic.joined_within(Duration::from_millis(limit)).await,
-            }
-        })??)
-    })
-}
-
 /// Writes the topic's id to `id`: DTT_ID_LEN bytes. On a version 2 topic it follows from the secret, and nobody can get
 /// in with it. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
@@ -361,34 +391,4 @@ pub unsafe extern "C" fn dtt_topic_dht_health(
         let health = handle::borrow(topic, "topic")?.run((), |topic| async move { topic.dht_health().await })?;
         stats::fill(values, count, &health)
     })
-}
-
-/// Closes the topic with all its handles, and tells the neighbors. Calls that wait return DTT_CLOSED. Events in its
-/// queues can still be received.
-///
-/// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
-/// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
-/// The call also waits until the topic's log is closed, however long the disk takes.
-/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
-/// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_close(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || handle::borrow(topic, "topic")?.close())
-}
-
-/// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
-/// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_close_async(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || {
-        let topic = handle::borrow(topic, "topic")?.clone();
-        call::unblock(topic.topic.instance(), move || topic.close())
-    })
-}
-
-/// Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
-/// fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn dtt_topic_free(topic: *mut dtt_topic_t) {
-    release(|| drop(handle::take(topic)));
 }
