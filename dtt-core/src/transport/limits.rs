@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use iroh::endpoint::{QuicTransportConfig, Side, VarInt};
+use iroh::endpoint::{MtuDiscoveryConfig, QuicTransportConfig, Side, VarInt};
 use noq_proto::congestion::{Bbr3Config, ControllerFactory};
 
 use super::{congestion::MessageCubicFactory, timers};
@@ -20,10 +20,13 @@ pub(crate) const STREAM_WINDOW: u32 = 1_500_000;
 /// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
 /// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
 const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
+/// The least step of path MTU discovery: just over half of the range from 1,200 to 1,452 bytes. So the first probe has the full size,
+/// which most paths carry, and the fallback has 1,325 bytes. A finer search costs each connection eight padded packets in place of two.
+const MTU_STEP: u16 = 127;
 
 /// The transport settings that an endpoint needs to run gossip topics. A peer may open 65,536 unidirectional streams on
 /// a connection, one for each topic. It may send 1.5 MB ahead on each stream, and 16 MiB on all of them. The pacer
-/// lets a short message leave at once. Everything else is iroh's default.
+/// lets a short message leave at once, and path MTU discovery tries the full size first. Everything else is iroh's default.
 ///
 /// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to
 /// `iroh::endpoint::Builder::transport_config`. With QUIC's default of 100 streams, two nodes that share more than 100
@@ -49,7 +52,12 @@ pub(crate) fn node_transport(bbr: bool, side: Side) -> QuicTransportConfig {
     }
     let congestion: Arc<dyn ControllerFactory + Send + Sync> =
         if bbr { Arc::new(Bbr3Config::default()) } else { Arc::new(MessageCubicFactory) };
+
+    let mut mtu_discovery = MtuDiscoveryConfig::default();
+    mtu_discovery.minimum_change(MTU_STEP);
+
     builder
+        .mtu_discovery_config(Some(mtu_discovery))
         .congestion_controller_factory(congestion)
         .max_concurrent_uni_streams(VarInt::from_u32(MAX_STREAMS))
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_CONTROL_STREAMS))
@@ -60,14 +68,35 @@ pub(crate) fn node_transport(bbr: bool, side: Side) -> QuicTransportConfig {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use iroh::endpoint::PathId;
     use iroh_gossip::net::GOSSIP_ALPN;
     use noq_proto::congestion::Bbr3;
 
     use crate::{
+        base::time::{sleep, timeout},
         node::{Node, Testnet},
         transport::SharedEndpoint,
     };
+
+    #[tokio::test]
+    async fn the_first_probe_finds_the_full_packet_size() {
+        let start = || Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).build());
+        let dialer = start().await.unwrap();
+        let listener = start().await.unwrap();
+        let connection = dialer.endpoint().connect(listener.addr(), GOSSIP_ALPN).await.unwrap();
+
+        let stats = || connection.paths().iter().next().unwrap().stats();
+        let discovery = async {
+            while stats().current_mtu < 1452 {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(Duration::from_secs(60), discovery).await.unwrap();
+
+        assert_eq!(stats().sent_plpmtud_probes - stats().lost_plpmtud_probes, 1);
+    }
 
     #[tokio::test]
     async fn the_option_chooses_the_congestion_control() {
