@@ -84,6 +84,8 @@ pub(super) struct Link {
     message: Bytes,
     /// Whether the stream ends when everything has been sent.
     is_last: bool,
+    /// Whether this node leaves the topic, and so waits for the end of the stream.
+    pub(super) is_leaving: bool,
     /// Since when the queue has made no progress, since when it has been congested, and the bytes written since the latter.
     blocked_since: Option<Instant>,
     congested_since: Option<Instant>,
@@ -120,6 +122,7 @@ impl Link {
             header: Bytes::new(),
             message: Bytes::new(),
             is_last: false,
+            is_leaving: false,
             blocked_since: None,
             congested_since: None,
             taken: 0,
@@ -376,6 +379,7 @@ impl Link {
                 },
                 SendState::Open(..) => match ready!(self.poll_write(cx)) {
                     Ok(()) if self.renews && !self.reopen(peers) => return Poll::Ready(()),
+                    Ok(()) if self.is_leaving => self.elicit_ack(peers),
                     Ok(()) => {}
                     Err(_) if self.write_permit.as_ref().is_some_and(|it| it.poll(cx) == Poll::Ready(false)) => {
                         return Poll::Ready(());
@@ -438,6 +442,15 @@ impl Link {
             self.state = SendState::Ended(stream.finish());
         }
         Poll::Ready(Ok(()))
+    }
+
+    fn elicit_ack(&mut self, peers: &Peers) {
+        self.state = match std::mem::replace(&mut self.state, SendState::None) {
+            SendState::Ended(acknowledged) => {
+                SendState::Ended(peers.clone().elicit_ack(self.peer, acknowledged).boxed())
+            }
+            state => state,
+        };
     }
 
     /// Begins another stream on an established connection. Returns false if there is none, or if the peer refuses streams.

@@ -13,7 +13,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{
     FutureExt,
-    future::{OptionFuture, Shared},
+    future::{BoxFuture, OptionFuture, Shared},
 };
 use iroh::{EndpointAddr, EndpointId};
 use tokio::{
@@ -226,6 +226,21 @@ impl Peers {
             }
         }
         self.note_sending();
+    }
+
+    /// Waits until a peer has `acknowledged` the end of a stream. QUIC delays the acknowledgment of a single packet by 25 ms, but not that
+    /// of two (RFC 9000, 13.2.2), and has no call that asks for one. So a probe follows in a packet of its own.
+    pub(crate) async fn elicit_ack(self, peer: EndpointId, mut acknowledged: BoxFuture<'static, ()>) {
+        // The connection's task sends the stream's end meanwhile.
+        tokio::task::yield_now().await;
+        if (&mut acknowledged).now_or_never().is_some() {
+            return;
+        }
+
+        for connection in self.all_to(&peer) {
+            connection.send_datagram(Bytes::new());
+        }
+        acknowledged.await;
     }
 
     /// Waits until a topic sends something.

@@ -70,6 +70,7 @@ impl GossipDriver {
         }
         let topics = &self.common.topics;
         for link in self.links.values_mut() {
+            link.is_leaving = true;
             link.finish();
             link.take_incoming().into_iter().for_each(|incoming| topics.dispatch(incoming));
         }

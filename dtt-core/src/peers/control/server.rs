@@ -114,8 +114,13 @@ impl Responder {
                 return Err(error);
             }
         }
-        // The response counts as given when it has arrived.
-        let _ = timeout(timers::FRAME_TIMEOUT, send.finish()).await;
+
+        // The response counts as given when it has arrived. A topic that closes waits for that of a subscription.
+        let mut arrived = send.finish();
+        if policy.is_subscription {
+            arrived = Box::pin(self.peers.clone().elicit_ack(self.peer, arrived));
+        }
+        let _ = timeout(timers::FRAME_TIMEOUT, arrived).await;
         Ok(())
     }
 
