@@ -128,7 +128,7 @@ impl Client {
                 log.confirm_clock(reading);
             }
             let voided = match &mut update {
-                Update::Haves(haves) => delivery.screen(haves, opener.is_keeper()),
+                Update::Haves(haves, _) => delivery.screen(haves, opener.is_keeper()),
                 _ => Vec::new(),
             };
             let follow_up = delivery.update(|replica| {

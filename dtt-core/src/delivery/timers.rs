@@ -12,8 +12,10 @@ use crate::{
 /// Changes of the index are collected for so long. A new session is announced at once.
 pub(crate) const HAVE_INTERVAL: Duration = Duration::from_millis(100);
 /// The least time from one batch to the next grows with each Have in it. Otherwise, among many authors, each message would cost a Have
-/// on every link. The cap is well below [`FAR_WAIT`] and [`BEHIND_AFTER`].
-pub(crate) const HAVE_PACING: Backoff = Backoff::linear(Duration::from_millis(50), Duration::from_millis(500));
+/// on every link.
+pub(crate) const HAVE_PACING: Backoff = Backoff::linear(Duration::from_millis(50), MAX_HAVE_DELAY);
+/// No Have waits longer. It is well below [`FAR_WAIT`] and [`BEHIND_AFTER`].
+pub(crate) const MAX_HAVE_DELAY: Duration = Duration::from_millis(500);
 /// A member also tracks sessions this much older than it needs, for neighbors that were away.
 pub(crate) const RELAY_HORIZON: Duration = Duration::from_secs(600);
 /// A watch ends after this time even if its proof is still valid, because its opener takes a longer silence for a failure.

@@ -64,7 +64,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             let own = Advertisement::sign(&packet::topic(), swarm.key(liar), time(swarm, input), vec![input.byte()]);
             Update::Keepers(vec![own], vec![(swarm.id(input.below(swarm.size())), time(swarm, input))])
         }
-        _ => Update::Haves((0..=input.below(3)).map(|_| have(swarm, input)).collect()),
+        _ => Update::Haves((0..=input.below(3)).map(|_| have(swarm, input)).collect(), Default::default()),
     }
 }
 

@@ -217,6 +217,22 @@ impl Backlog {
         self.release(&id);
     }
 
+    /// A neighbor has sent this message, and so need not acknowledge it, unless it lacks an earlier one.
+    pub(super) fn note_sender(&mut self, now: Millis, peer: &PeerId, id: SessionId, number: u64) {
+        if self.settled(peer, &id) == Some(number) {
+            self.acknowledge(now, peer, id, number + 1);
+        }
+    }
+
+    /// Whether a neighbor is known to need none of the messages before `end`.
+    pub(super) fn has_settled(&self, peer: &PeerId, id: &SessionId, end: u64) -> bool {
+        self.settled(peer, id) >= Some(end)
+    }
+
+    fn settled(&self, peer: &PeerId, id: &SessionId) -> Option<u64> {
+        self.neighbors.get(peer)?.settled.peek(id).copied()
+    }
+
     /// A neighbor says that it has received so many bytes.
     pub(super) fn note_report(&mut self, now: Millis, peer: &PeerId, bytes: u64) {
         if let Some(neighbor) = self.neighbors.get_mut(peer) {

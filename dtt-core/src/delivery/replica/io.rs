@@ -231,6 +231,8 @@ pub(crate) enum Output {
 /// Whether a watcher's next frame may wait for further changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
+    /// The watcher will probably say first that it has the messages, and then needs no frame.
+    Deferred,
     #[default]
     Batched,
     Immediate,

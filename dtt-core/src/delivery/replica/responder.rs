@@ -35,6 +35,8 @@ pub(crate) struct Responder {
     /// When the changes that have been collected are sent, and the earliest time for a batch that is not urgent.
     send_at: Option<Duration>,
     next_batch: Duration,
+    /// When the [deferred](Urgency::Deferred) changes are sent, if any are left by then.
+    deferred_until: Option<Duration>,
     ends_at: Duration,
 }
 
@@ -77,6 +79,7 @@ impl Responder {
             stage: Stage::Greeting(hello, reconciler),
             is_round_due: false,
             send_at: None,
+            deferred_until: None,
             next_batch: replica.elapsed(),
             ends_at: replica.elapsed() + timers::WATCH_LIFETIME,
         }
@@ -114,6 +117,7 @@ impl Responder {
         match urgency {
             Some(Urgency::Immediate) => self.send_at = Some(now),
             Some(Urgency::Batched) => _ = self.send_at.get_or_insert(self.next_batch.max(now + timers::HAVE_INTERVAL)),
+            Some(Urgency::Deferred) => self.deferred_until = Some(now + timers::MAX_HAVE_DELAY),
             None => {}
         }
         loop {
@@ -157,8 +161,9 @@ impl Responder {
             }
             Stage::SendingBatch => {
                 self.send_at = None;
+                self.deferred_until = None;
                 let (update, has_more) = replica.next_update(self.task)?;
-                if let Update::Haves(haves) = &update {
+                if let Update::Haves(haves, _) = &update {
                     self.next_batch = self.next_batch.max(now + timers::HAVE_PACING.delay(haves.len() as u32 - 1));
                 }
                 if has_more {
@@ -185,7 +190,7 @@ impl Responder {
             self.begin_round(replica);
             return None;
         }
-        if self.send_at.is_some_and(|at| at <= now) {
+        if self.next_deadline() <= now {
             self.stage = Stage::SendingBatch;
             return None;
         }
@@ -193,7 +198,11 @@ impl Responder {
             self.send_at = self.send_at.filter(|_| has_more);
             return Some(Step::Send(update));
         }
-        Some(Step::Wait(self.send_at.map_or(self.ends_at, |at| at.min(self.ends_at))))
+        Some(Step::Wait(self.next_deadline()))
+    }
+
+    fn next_deadline(&self) -> Duration {
+        [self.send_at, self.deferred_until].into_iter().flatten().fold(self.ends_at, Duration::min)
     }
 
     fn begin_round(&mut self, replica: &mut Replica) {

@@ -109,7 +109,7 @@ impl Member {
 
     fn claim(&mut self, have: Have) {
         let watch = self.watch;
-        self.apply(|replica| replica.update(watch, false, Update::Haves(vec![have])));
+        self.apply(|replica| replica.update(watch, false, Update::Haves(vec![have], Default::default())));
     }
 
     fn receive(&mut self, id: SessionId, number: u64, sent_second: u64, arrival: Arrival) {

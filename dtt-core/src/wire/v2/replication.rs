@@ -105,7 +105,7 @@ pub enum Update {
     Hello(Hello),
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
-    Haves(Vec<Have>),
+    Haves(Vec<Have>, #[serde(deserialize_with = "trailing::or_default")] Reply),
     /// New entries of the directory, and the keepers and versions of the entries that have become suspected.
     Keepers(Vec<Advertisement>, #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>),
     /// A round is complete, and what follows are changes. A responder that states its search also takes a follow-up, which begins another
@@ -115,6 +115,15 @@ pub enum Update {
     CaughtUp,
     /// The bytes of messages and payloads that the responder has received from anybody since the last such frame.
     Downloaded(u32),
+}
+
+/// Whether the sender of some Haves needs the receiver's Haves of the same messages.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    #[default]
+    Needed,
+    /// The sender is a leaf that lacks nothing in these sessions, and retains none of their messages for the receiver.
+    Unneeded,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -306,7 +315,7 @@ impl Frame for Update {
         match self {
             Self::Hello(hello) => hello.forgotten.is_none_or(|(.., age)| age <= MAX_AGE),
             Self::Digests(digests) => digests.iter().all(|it| it.first <= it.last),
-            Self::Haves(haves) => haves.iter().all(Have::is_valid),
+            Self::Haves(haves, _) => haves.iter().all(Have::is_valid),
             Self::Keepers(keepers, suspected) => {
                 keepers.len().max(suspected.len()) <= MAX_KEEPERS
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)

@@ -308,6 +308,7 @@ impl Transport for End {
     }
 
     fn send_datagram(&self, datagram: Bytes) -> bool {
+        lock(&self.own.socket.network.state).traffic.datagrams += 1;
         self.send(Packet::Datagram(datagram));
         !self.own.is_closed()
     }

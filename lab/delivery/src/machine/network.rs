@@ -187,8 +187,10 @@ pub(crate) struct Traffic {
     pub(crate) values: usize,
     /// Responses on streams whose proof of membership was wrong.
     pub(crate) leaked: usize,
-    /// Not bytes, but handshakes. A real one takes about 20 kB.
+    /// Not bytes, but handshakes. A real one takes about 12 kB.
     pub(crate) connections: usize,
+    /// Not bytes either.
+    pub(crate) datagrams: usize,
 }
 
 impl Network {

@@ -292,11 +292,11 @@ impl Tamper for Inflater {
         use dtt_core::simulation::replication::{Frame, Update};
         const WATCH: u8 = 7;
         let is_update = place.is_response && place.request == Some(WATCH);
-        let Some(Update::Haves(mut haves)) = Update::from_bytes(&frame).filter(|_| is_update) else {
+        let Some(Update::Haves(mut haves, _)) = Update::from_bytes(&frame).filter(|_| is_update) else {
             return vec![frame];
         };
         haves.iter_mut().for_each(|have| have.id.session = u64::MAX);
-        vec![Update::Haves(haves).to_bytes()]
+        vec![Update::Haves(haves, Default::default()).to_bytes()]
     }
 }
 

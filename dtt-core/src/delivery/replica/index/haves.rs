@@ -2,12 +2,32 @@
 
 use super::{Index, age};
 use crate::{
-    base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
-    delivery::timers::{self, ms},
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+        ranges::Ranges,
+        timeline::Millis,
+    },
+    delivery::{
+        replica::session::Slot,
+        timers::{self, ms},
+    },
     wire::v2::replication::{Have, MAX_PARTS},
 };
 
 impl Index {
+    /// Whether a peer's Have of the known messages of a session could be of use: as an offer, for its ages, or as an acknowledgment.
+    pub(in crate::delivery::replica) fn needs_reply(&self, peer: &PeerId, id: &SessionId) -> bool {
+        if !self.config.publish_only() || id.author == self.own.author || self.store.has_published(id) {
+            return true;
+        }
+        let Some(session) = self.sessions.get(id) else { return true };
+
+        // Until the first delivery, the floor may still fall.
+        let is_complete = session.positions.has_emitted() && self.lacking(id, Slot::is_complete).is_empty();
+        !is_complete || !session.is_measured || !self.backlog.has_settled(peer, id, session.end())
+    }
+
     /// This node's entry for a session, with the marks from a number on. Its acknowledgments are whole, and may exceed the wire's limit.
     pub(in crate::delivery::replica) fn have(&self, now: Millis, id: &SessionId, from: u64) -> Option<Have> {
         probe::reached("index step");

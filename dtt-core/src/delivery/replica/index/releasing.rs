@@ -176,6 +176,10 @@ impl Index {
         message.late = session.positions.was_reported(number) || is_overtaken;
         session.positions.note_delivered(number);
         if !message.replayed {
+            if self.config.publish_only() {
+                self.backlog.note_sender(now, message.delivered_from.as_bytes(), id, number);
+            }
+
             let before = self.backlog.total;
             self.backlog.push(now, id, number, Stored::new(&message.envelope, &message.content, false));
             if before / ACK_BYTES != self.backlog.total / ACK_BYTES {

@@ -179,15 +179,31 @@ impl Replica {
         self.watchers.distribute(&mut self.index);
         self.is_closing = true;
         self.watchers.wake_all();
-        let has_recent_message = self.index.sessions.values().any(|session| {
-            let active_at = session.active_at.max(session.timeline.last().unwrap_or(0));
-            session.positions.proven() > 0 && active_at > self.now - ms(timers::LINK_LINGER)
-        });
-        if !has_recent_message {
+
+        let recent = self.recent_sessions();
+        if recent.is_empty() {
             return BTreeSet::new();
         }
+
+        // A leaf acknowledges nothing, so its Haves matter only to a peer that lacks a message.
+        let is_informed = |peer: &PeerId| {
+            let has_settled = |(id, end): &(SessionId, u64)| self.index.backlog.has_settled(peer, id, *end);
+            self.index.config.publish_only() && recent.iter().all(has_settled)
+        };
         let neighbors = self.links.peers(|link| link.is_neighbor() && !link.is_legacy() && !link.is_failing());
-        neighbors.into_iter().chain(self.watchers.peers()).collect()
+        neighbors.into_iter().chain(self.watchers.peers()).filter(|peer| !is_informed(peer)).collect()
+    }
+
+    /// The sessions of which this node has lately had a message, each with its end.
+    fn recent_sessions(&self) -> Vec<(SessionId, u64)> {
+        let mut recent = Vec::new();
+        for (id, session) in &self.index.sessions {
+            let active_at = session.active_at.max(session.timeline.last().unwrap_or(0));
+            if session.positions.proven() > 0 && active_at > self.now - ms(timers::LINK_LINGER) {
+                recent.push((*id, session.end()));
+            }
+        }
+        recent
     }
 
     /// A session's first message is delivered before the author's Have has come. Without this, a reader that closes at once would have

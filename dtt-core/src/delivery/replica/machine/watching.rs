@@ -29,9 +29,11 @@ impl Replica {
         let has_log = self.index.fills_log();
         let has_other_host = self.has_other_host(&task.peer);
         let own_from = self.own_from();
+        let offered = self.offered_earlier_runs();
         // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
         let needs_receipts = |id: &SessionId| {
-            id.session >= own_from && id.author != self.index.own.author && self.index.store.has_published(id)
+            let is_awaited = id.session >= own_from || offered.contains(id);
+            is_awaited && id.author != self.index.own.author && self.index.store.has_published(id)
         };
         let only_authors = (!self.takes_messages()).then(|| {
             let earlier = self.index.sessions.keys().filter(|id| needs_receipts(id));
@@ -52,7 +54,7 @@ impl Replica {
             has_log,
             horizon_ms: age(self.now, since),
             history: self.history_wanted(),
-            own_from,
+            own_from: offered.iter().map(|id| id.session).fold(own_from, u64::min),
             is_neighbor,
             digest: summary.digest(),
             own_end: ledger::last_logged(&self.index).filter(|_| !has_other_host).map(|(id, end)| (id.session, end)),
@@ -78,6 +80,24 @@ impl Replica {
         (watch, summary)
     }
 
+    /// The newest sessions of earlier keys that an outbox still offers. Only an acknowledgment ends that, and no call may ever ask for one.
+    fn offered_earlier_runs(&self) -> BTreeSet<SessionId> {
+        if self.takes_messages() {
+            return BTreeSet::new();
+        }
+
+        let mut offered = Vec::new();
+        for (id, session) in &self.index.sessions {
+            if id.author != self.index.own.author && self.index.offers_to_logs(id, session) {
+                offered.push(*id);
+            }
+        }
+
+        // The other half of the request's authors is left to the calls.
+        offered.sort_unstable_by_key(|id| id.session);
+        offered.into_iter().rev().take(MAX_AUTHORS / 2).collect()
+    }
+
     /// How many of the newest messages a peer is asked for.
     pub(crate) fn history_wanted(&self) -> u32 {
         if self.startup.lacks_history() { self.index.config.history() as u32 } else { 0 }
@@ -88,10 +108,11 @@ impl Replica {
         match update {
             Update::Hello(hello) => self.hello(task, hello, false),
             Update::Digests(_) => {}
-            Update::Haves(haves) => {
+            Update::Haves(haves, reply) => {
                 self.evict();
                 for have in &haves {
                     self.take_have(task, is_keeper, have);
+                    self.watchers.note_reply(&task.peer, have, reply, &self.index);
                 }
             }
             Update::Keepers(advertisements, suspected) => self.merge_directory(advertisements, suspected),

@@ -7,7 +7,7 @@ use crate::{
     TopicId,
     base::ids::SessionId,
     wire::v2::replication::{
-        AckMode, Advertisement, Digest, Frame, Have, Hello, SearchStatus, Update, Watch, WatchRequest,
+        AckMode, Advertisement, Digest, Frame, Have, Hello, Reply, SearchStatus, Update, Watch, WatchRequest,
     },
 };
 
@@ -89,6 +89,9 @@ fn each_release_reads_the_frames_of_the_other() {
     let listed = vec![Advertisement::sign(&TopicId::new("topic"), &key(1), 6, vec![7])];
     let keepers = |suspected| Update::Keepers(listed.clone(), suspected);
     assert_compatible(OldUpdate::Keepers(listed.clone()), keepers(vec![]), keepers(vec![(session(1).author, 6)]));
+
+    let haves = |reply| Update::Haves(Vec::new(), reply);
+    assert_compatible(OldUpdate::Haves(Vec::new()), haves(Reply::Needed), haves(Reply::Unneeded));
 
     let ended = SearchStatus::Ended { age_ms: 8, has_reached_dht: true };
     assert_compatible(OldUpdate::Synced, Update::Synced(None), Update::Synced(Some(ended)));

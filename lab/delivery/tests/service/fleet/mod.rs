@@ -8,6 +8,7 @@ mod interest;
 mod leaves;
 mod outboxes;
 mod overload;
+mod readers;
 mod scaling;
 
 use dtt_core::{Ticket, TopicStats};

@@ -40,7 +40,7 @@ fn beside_a_keeper_no_other_member_is_asked_and_an_earlier_release_never_is() {
 fn sent(node: &mut Node, responder: &mut Responder) -> Vec<(u8, Ranges)> {
     let mut sent = Vec::new();
     while let Step::Send(update) = node.input(|replica| responder.next(replica)) {
-        if let Update::Haves(haves) = update {
+        if let Update::Haves(haves, _) = update {
             sent.extend(haves.into_iter().map(|have| (name_of(&have.id.author), have.confirmed)));
         }
     }

@@ -48,7 +48,7 @@ fn the_frames_of_a_watch_that_was_replaced_change_no_link() {
     node.sync().trace();
     node.input(|replica| {
         replica.update(old, false, Update::Hello(PLAIN));
-        replica.update(old, false, Update::Haves(vec![offer(session(2), 1, 0)]));
+        replica.update(old, false, Update::Haves(vec![offer(session(2), 1, 0)], Default::default()));
         replica.update(old, false, Update::Synced(None));
         replica.watch_ended(old);
     });

@@ -72,10 +72,10 @@ fn two_indexes_have_the_same_digest_if_they_know_and_lack_the_same() {
 #[test]
 fn a_frame_has_at_most_40_haves() {
     let mut node = Node::plain();
-    node.send(1, Update::Haves((0..41).map(|number| claim(job(number), 1, 0)).collect()));
+    node.send(1, Update::Haves((0..41).map(|number| claim(job(number), 1, 0)).collect(), Default::default()));
     let (task, ..) = node.serve(9, &watch());
     for expected in [(40, true), (1, false)] {
-        let Some((Update::Haves(haves), has_more)) = node.replica.next_update(task) else { panic!("no Haves") };
+        let Some((Update::Haves(haves, _), has_more)) = node.replica.next_update(task) else { panic!("no Haves") };
         assert_eq!((haves.len(), has_more), expected);
     }
 }
@@ -182,7 +182,7 @@ fn a_keeper_tells_an_author_when_it_has_written_all_up_to_the_end_that_the_autho
     taken(&wakeups);
     node.input(Replica::log_changed);
     assert_eq!(taken(&wakeups), [Urgency::Immediate]);
-    assert!(matches!(node.replica.next_update(task), Some((Update::Haves(_), true))));
+    assert!(matches!(node.replica.next_update(task), Some((Update::Haves(..), true))));
     assert_eq!([is_told(&mut node), is_told(&mut node)], [true, false]);
 }
 

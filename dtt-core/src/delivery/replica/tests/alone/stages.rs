@@ -56,7 +56,7 @@ fn a_round_ends_after_all_its_haves_and_a_large_batch_delays_the_next_one() {
     let mut node = Node::plain();
     let claims = |node: &mut Node, end| {
         let haves = (0..50).map(|start| claim(session_at(3, start), end, 0)).collect();
-        node.send(1, Update::Haves(haves));
+        node.send(1, Update::Haves(haves, Default::default()));
     };
     claims(&mut node, 1);
     let responder = &mut node.respond_to(2, &watch());
@@ -72,7 +72,10 @@ fn a_round_ends_after_all_its_haves_and_a_large_batch_delays_the_next_one() {
 fn verdicts_may_take_10_seconds() {
     for (now, expected) in [(9999, "Haves Synced wait 1790001"), (10_000, " end")] {
         let mut node = Node::plain();
-        node.send(1, Update::Haves((0..40).map(|start| claim(session_at(3, start), 1, 0)).collect()));
+        node.send(
+            1,
+            Update::Haves((0..40).map(|start| claim(session_at(3, start), 1, 0)).collect(), Default::default()),
+        );
         let responder = &mut node.respond_to(2, &Watch { digest: Some(1), ..watch() });
         assert_eq!(node.steps(responder), "Hello Digests wait 10000");
         if node.until(now).steps(responder) == " wait 1" {
