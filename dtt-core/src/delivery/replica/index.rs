@@ -196,7 +196,7 @@ impl Index {
     pub(super) fn offers_to_logs(&self, id: &SessionId, session: &Session) -> bool {
         let is_unstored = || {
             self.store.read_receipts(id, |receipts| {
-                // A receipt does not say whose it is, so only an answer of `sync` shows that a named keeper needs nothing.
+                // A receipt does not say whose it is, so only `answered` shows that a named keeper needs nothing.
                 let awaits_named = !self.config.keepers().is_empty() && receipts.answered < Some(session.end());
                 awaits_named || !Ranges::of(0, session.end()).without(&receipts.stored).is_empty()
             })

@@ -71,7 +71,17 @@ impl Ledger {
         if published.is_empty() {
             return;
         }
-        record(index, id, is_keeper, &have.confirmed.with(&have.trimmed).within(&published));
+
+        let acknowledged = have.confirmed.with(&have.trimmed).within(&published);
+        record(index, id, is_keeper, &acknowledged);
+
+        // An outbox would otherwise offer each earlier run until the next `sync`, which its program may never call.
+        let is_named = is_keeper && index.config.keepers().iter().any(|keeper| *keeper.as_bytes() == peer);
+        let is_earlier_run = id.author != index.own.author && !index.takes_messages();
+        if is_named && is_earlier_run && acknowledged == published {
+            note_answered(index, &[(id, acknowledged)]);
+        }
+
         if let Some(watch) = watch {
             watch.acks.entry(id).or_default().update(now, have, &published);
         }

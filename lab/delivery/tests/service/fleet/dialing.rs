@@ -63,6 +63,21 @@ fn a_keeper_rarely_dials_the_programs_that_have_closed() {
 }
 
 #[test]
+fn a_log_that_has_closed_costs_a_lone_keeper_about_three_dials_an_hour() {
+    simulate(async |mut world| {
+        let (machine, keeper) = found_without_dht(&mut world).await;
+        let laptop = Machine::new(&mut world).meet(&keeper).await;
+        assert!(sync(&laptop).await);
+        laptop.exit().await;
+
+        sleep(seconds(3.9 * 3600.0)).await;
+        let dials = machine.network.failures().len();
+        println!("{dials} dials");
+        assert!((1..=15).contains(&dials), "{dials}");
+    });
+}
+
+#[test]
 fn a_device_finds_after_a_restart_the_keeper_that_has_replaced_that_of_its_ticket() {
     simulate(async |mut world| {
         let (_, old) = found_without_dht(&mut world).await;

@@ -35,6 +35,57 @@ fn a_run_costs_no_more_after_many_earlier_ones() {
 }
 
 #[test]
+fn nor_does_it_with_a_new_key_each_time_and_without_sync() {
+    simulate(async |mut world| {
+        for names_keeper in [true, false] {
+            let (_, keeper) = found_without_dht(&mut world).await;
+            let named = if names_keeper { keeper.id().to_string() } else { "none".to_owned() };
+            let options = || with_options(&format!("{OUTBOX},delivery.keepers={named}"));
+
+            let mut device = Machine::new(&mut world);
+            let mut costs = Vec::new();
+            for number in 0..30 {
+                let before = device.network.traffic().replication;
+                let run = device.start().await.meet_with(&keeper, options()).await;
+                sleep(seconds(1.0)).await;
+                run.publish(numbered(number..number + 1, 4)).await;
+                run.exit().await;
+                costs.push(device.network.traffic().replication - before);
+                device.replace_key();
+            }
+
+            assert!(costs[29] < costs[2] + 300, "{names_keeper}: {costs:?}");
+            receives(&mut keeper.subscribe_after(0).await, 0..30).await;
+        }
+    });
+}
+
+#[test]
+fn an_earlier_run_that_only_another_log_has_confirmed_still_goes_to_the_named_keeper() {
+    simulate(async |mut world| {
+        let (_, laptop) = found_without_dht(&mut world).await;
+        let server = Machine::new(&mut world);
+        let options = || with_options(&format!("{OUTBOX},delivery.keepers={}", server.id()));
+
+        let mut device = Machine::new(&mut world);
+        for number in 0..3 {
+            let run = device.start().await.meet_with(&laptop, options()).await;
+            let ids = post_all(&run, numbered(number..number + 1, 4)).await;
+            confirm(&run, ids[0], 1).await.unwrap();
+            run.exit().await;
+            device.replace_key();
+        }
+        let ticket = laptop.ticket();
+        laptop.exit().await;
+
+        let keeper = server.start().await.join_with(&ticket, with_log()).await;
+        let _run = device.start().await.meet_with(&keeper, options()).await;
+        sleep(seconds(10.0)).await;
+        assert_eq!(server.durable(&ticket).await.len(), 3);
+    });
+}
+
+#[test]
 fn a_backlog_goes_up_once_beside_three_keepers() {
     simulate(async |mut world| {
         const RATE: u32 = 30_000;
