@@ -185,8 +185,12 @@ impl DeliveryDriver {
     fn run(&self) {
         let arriving: Vec<_> = self.neighborhood.borrow().arriving.values().copied().collect();
         let received = self.neighborhood.borrow().received_bytes.get() + self.delivery.received_bytes.get();
+        let has_enough_history = self.subscribers.have_enough_history();
 
         self.apply(|replica| {
+            if has_enough_history {
+                replica.note_enough_history();
+            }
             for (id, at) in arriving {
                 replica.note_arriving(&id, at.elapsed());
             }

@@ -22,6 +22,8 @@ pub(super) const EVENT_OVERHEAD: usize = 512;
 const LOAD_BYTES: usize = 1 << 20;
 /// For so long, others wait for a reader that takes nothing.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A reader that works off a batch within this time gets a larger one.
+const QUICK_BATCH: Duration = Duration::from_millis(500);
 
 /// What all queues of a topic with a history share.
 #[derive(Debug, Clone)]
@@ -116,11 +118,21 @@ pub(super) struct History {
     loading: u64,
     /// Since when the reader has taken nothing although others wait.
     stalled_since: Option<Instant>,
+    /// When the reader took its last batch, and how many events that had.
+    last_batch: Option<(Instant, usize)>,
 }
 
 impl History {
     pub(super) fn new(limits: HistoryLimits) -> Self {
-        Self { limits, has_ended: false, deferred: VecDeque::new(), deferred_bytes: 0, loading: 0, stalled_since: None }
+        Self {
+            limits,
+            has_ended: false,
+            deferred: VecDeque::new(),
+            deferred_bytes: 0,
+            loading: 0,
+            stalled_since: None,
+            last_batch: None,
+        }
     }
 
     /// Returns whether it has taken the event, which then does not go into memory.
@@ -149,6 +161,21 @@ impl History {
         if let Some(needs_load) = self.limits.needs_load.as_ref().filter(|_| self.has_room_to_load(queued)) {
             needs_load.notify_one();
         }
+    }
+
+    /// How many events the reader may take now. While it works off a batch it takes nothing, and would count as stalled after a long one.
+    pub(super) fn begin_batch(&mut self, max: usize, now: Instant) -> usize {
+        let limit = match self.last_batch {
+            Some((at, events)) if now - at < QUICK_BATCH => events.saturating_mul(2).min(max),
+            _ => 1,
+        };
+        self.last_batch = Some((now, limit));
+        limit
+    }
+
+    /// Whether a fetch goes at the reader's pace.
+    pub(super) fn is_fetching(&self) -> bool {
+        !self.has_ended && self.limits.needs_load.is_none()
     }
 
     fn has_room_to_load(&self, queued: usize) -> bool {

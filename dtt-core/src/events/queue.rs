@@ -60,10 +60,9 @@ impl Events {
     /// Waits for events, then takes up to `max` of them in order. An empty list means that the topic or the queue is
     /// closed and everything has been read.
     pub async fn next_batch(&mut self, max: usize) -> Vec<Event> {
-        let Some(first) = self.next().await else { return Vec::new() };
-        let mut batch = vec![first];
-        self.queue.lock().take(max.saturating_sub(1), &mut batch);
-        batch
+        let mut batch = VecDeque::new();
+        std::future::poll_fn(|cx| self.poll_batch(cx, max, &mut batch)).await;
+        batch.into()
     }
 
     /// [`Events::next_batch`] for callers without an async runtime, or with a waker of their own. It adds up to `max`
@@ -293,6 +292,11 @@ impl Queue {
         state.history.is_some() && !state.unclaimed && History::needs_more(state.memory())
     }
 
+    pub(super) fn has_unread_history(&self) -> bool {
+        let state = self.lock();
+        state.history.as_ref().is_some_and(|history| history.is_fetching()) && !History::needs_more(state.memory())
+    }
+
     pub(super) fn holds_up_history(&self, others_wait: bool, now: Instant) -> bool {
         let mut state = self.lock();
         let queued = state.memory();
@@ -402,7 +406,14 @@ impl State {
         Poll::Pending
     }
 
-    fn take(&mut self, max: usize, into: &mut impl Extend<Event>) {
+    fn take(&mut self, mut max: usize, into: &mut impl Extend<Event>) {
+        if let Some(history) = &mut self.history
+            && history.is_fetching()
+            && !self.events.is_empty()
+        {
+            max = history.begin_batch(max.min(self.events.len()), Instant::now());
+        }
+
         into.extend(std::iter::from_fn(|| self.pop()).take(max));
     }
 

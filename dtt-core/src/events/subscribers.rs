@@ -134,6 +134,13 @@ impl Subscribers {
         inner.subscribers.iter().filter(|queue| queue.holds_up_history(others_wait, now)).count() > 0
     }
 
+    /// Whether the readers have so much of a history before them that none waits for the rest.
+    pub(crate) fn have_enough_history(&self) -> bool {
+        let inner = self.lock();
+        let has_unread = inner.subscribers.iter().any(|queue| queue.has_unread_history());
+        has_unread && !inner.subscribers.iter().any(|queue| queue.awaits_history())
+    }
+
     /// Set if the topic has a history and a log. It is notified when one of the [`Subscribers::queues`] needs messages from the log.
     pub(crate) fn needs_load(&self) -> Option<Arc<Notify>> {
         self.history.as_ref()?.needs_load.clone()

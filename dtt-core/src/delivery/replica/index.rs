@@ -109,6 +109,8 @@ pub(super) struct Index {
     pub(super) acknowledged: BTreeSet<SessionId>,
     pub(super) outputs: VecDeque<Output>,
     pub(super) forgotten: Option<Forgotten>,
+    /// When last nobody waited for more of the history.
+    pub(super) history_unneeded_at: Millis,
     pub(super) missed: u64,
     pub(super) contradictions: u64,
     /// The sessions that hold up their authors' later sessions, and the active sessions that are held up.
@@ -159,6 +161,7 @@ impl Index {
             acknowledged: BTreeSet::new(),
             outputs: VecDeque::new(),
             forgotten: None,
+            history_unneeded_at: Millis::MIN,
             missed: 0,
             contradictions: 0,
             pending: ByAuthor::default(),

@@ -135,3 +135,49 @@ fn what_a_small_log_has_trimmed_or_a_closed_one_cannot_read_is_reported() {
         assert!(matches!(last, Some(Event::Lagged(Some(1000..)))));
     });
 }
+
+#[test]
+fn a_keeper_may_restart_while_the_reader_rests_beside_another_member() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        keeper.publish(numbered(0..150, 100_000)).await;
+        sleep(seconds(60.0)).await;
+
+        let dashboard = world.peer().await.meet(&keeper).await;
+        let reader = world.peer().await.meet_with(&keeper, with_options(HISTORY)).await;
+        let mut events = reader.topic.subscribe();
+        sleep(seconds(10.0)).await;
+
+        keeper.kill();
+        sleep(seconds(60.0)).await;
+        let _keeper = machine.meet(&dashboard).await;
+        sleep(seconds(30.0)).await;
+
+        assert_eq!(read_slowly(&reader, &mut events, 0..150, 0.0).await, 0);
+        assert_eq!(next_of_history(&mut events).await, Event::HistoryEnd);
+    });
+}
+
+/// The other languages read like this.
+#[test]
+fn a_steady_reader_of_batches_is_not_taken_for_a_stalled_one_beside_sync() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, COUNT, SIZE).await;
+        let reader = world.peer().await.meet_with(&keeper, with_options(HISTORY)).await;
+        let mut events = reader.topic.subscribe();
+        sleep(seconds(5.0)).await;
+
+        let read = async {
+            for _ in 0..20 {
+                let batch = events.next_batch(256).await;
+                sleep(seconds(0.1 * batch.len() as f64)).await;
+                assert!(reader.topic.stats().queue_depth < 500);
+            }
+        };
+        tokio::select! {
+            () = read => {}
+            _ = sync(&reader) => panic!("the fetch has not waited for the reader"),
+        }
+    });
+}

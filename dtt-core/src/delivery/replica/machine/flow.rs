@@ -50,6 +50,13 @@ impl Replica {
         }
     }
 
+    /// The subscribers are still busy with the start of their history. Giving up its rest would gain nothing, and its source may return.
+    pub(crate) fn note_enough_history(&mut self) {
+        if !self.is_sync_waiting() {
+            self.index.history_unneeded_at = self.now;
+        }
+    }
+
     /// No author waits for a node that is reading its history.
     fn awaited_authors(&self) -> BTreeSet<PeerId> {
         if self.is_paused || !self.takes_messages() || self.isolated_since.is_some() {
