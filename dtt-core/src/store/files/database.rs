@@ -273,7 +273,10 @@ impl Database {
 
     /// Fails if the database is no longer in its place. Replaces a redo log that is not.
     pub(crate) fn verify(&self) -> Result<()> {
-        let commits = &mut *self.commits.lock().unpoisoned();
+        self.verify_or_restart(&mut self.commits.lock().unpoisoned())
+    }
+
+    fn verify_or_restart(&self, commits: &mut Commits) -> Result<()> {
         if self.verify_files(commits)? { Ok(()) } else { self.restart(commits, &Change::Rows(Vec::new())) }
     }
 
@@ -289,10 +292,17 @@ impl Database {
         Ok(false)
     }
 
-    /// Commits atomically and durably, through the redo log if the change fits.
+    /// Commits atomically and durably, through the redo log if the change fits. It includes [`Database::verify`].
     pub(crate) fn write(&self, change: &Change) -> Result<()> {
         let commits = &mut *self.commits.lock().unpoisoned();
+
+        // The first check keeps the change out of another log's files. The second notices what has happened during the flush.
         self.verify_files(commits)?;
+        self.append_or_checkpoint(commits, change)?;
+        self.verify_or_restart(commits)
+    }
+
+    fn append_or_checkpoint(&self, commits: &mut Commits, change: &Change) -> Result<()> {
         let Some(redo) = &mut commits.redo else { return self.restart(commits, change) };
         let room = probe::limit("redo_bytes", MAX_REDO_BYTES).saturating_sub(redo.len() + redo_records::OVERHEAD);
         let encoded = (change.least_size() < room).then(|| postcard::to_allocvec(change).ok()).flatten();
@@ -308,9 +318,10 @@ impl Database {
         } else {
             // The record does not continue what the database has now.
             (commits.redo, commits.is_behind) = (None, true);
+            // A replaced or damaged file is the better reason.
+            self.file.verify()?;
         }
-        self.file.verify().and(applied)?;
-        if self.verify_files(commits)? { Ok(()) } else { self.restart(commits, &Change::Rows(Vec::new())) }
+        applied
     }
 
     /// Commits atomically and durably, whatever becomes of the redo log.

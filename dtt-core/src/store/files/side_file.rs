@@ -135,6 +135,6 @@ impl SideFile {
         };
         disk::identity(&self.path).is_ok_and(|it| it == self.identity)
             && has(0, &frames::header(self.id))
-            && has(self.end - self.tail.len(), &self.tail)
+            && (self.len() == 0 || has(self.end - self.tail.len(), &self.tail))
     }
 }

@@ -151,7 +151,8 @@ impl Repair<'_> {
             state.unwritten.runs = true;
             state.unwritten.progress = true;
         }
-        Writer { log: self.log.clone() }.commit_with(|changes| self.tables.write(&self.log.file.topic, changes))
+        Writer { log: self.log.clone() }.commit_with(|changes| self.tables.write(&self.log.file.topic, changes))?;
+        Ok(())
     }
 
     /// An open topic has its index, values and named records in memory. So it loses none, and needs nothing that the rebuild has salvaged.

@@ -37,6 +37,15 @@ pub(super) struct Writer {
     pub(super) log: Arc<Log>,
 }
 
+/// What a commit has done.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Commit {
+    /// Nothing was pending, so it has touched no file.
+    Empty,
+    /// It has also verified the database and the redo log.
+    Written,
+}
+
 /// Ends all waits for a writer that has panicked or lost its runtime. The files stay as after a kill.
 struct EndOnDrop<'a>(&'a Log);
 
@@ -122,7 +131,10 @@ impl Writer {
         let write = || match ending {
             Some(Ending::Delete) => log.file.delete().and_then(|()| Ok(log.journal.lock().unpoisoned().discard()?)),
             _ => {
-                self.commit().and_then(|()| self.tend_files())?;
+                match self.commit()? {
+                    Commit::Written => self.tend_journal()?,
+                    Commit::Empty => self.tend_files()?,
+                }
                 if trimming::trim(&self.log.reader())? {
                     self.commit()?;
                 }
@@ -196,10 +208,14 @@ impl Writer {
         }
     }
 
-    /// Verifies the files, and has the database name the journal. What was recovered has to be committed before.
     fn tend_files(&self) -> Result<()> {
+        self.log.file.with(|tables| tables.database.verify())?;
+        self.tend_journal()
+    }
+
+    /// Verifies the journal, and has the database name it. The database has to be verified before, and what was recovered committed.
+    fn tend_journal(&self) -> Result<()> {
         let (log, topic) = (&self.log, &self.log.file.topic);
-        log.file.with(|tables| tables.database.verify())?;
         let Status { on_disk: position, values_on_disk: value, .. } = *log.status.borrow();
         let on_disk = OnDisk { position, value };
         let id = log.journal.lock().unpoisoned().renew(on_disk)?;
@@ -213,19 +229,19 @@ impl Writer {
         Ok(())
     }
 
-    fn commit(&self) -> Result<()> {
+    fn commit(&self) -> Result<Commit> {
         self.commit_with(|changes| self.log.file.with(|tables| tables.write(&self.log.file.topic, changes)))
     }
 
     /// Commits all pending changes. On failure they stay pending.
-    pub(super) fn commit_with(&self, write: impl FnOnce(Changes) -> Result<()>) -> Result<()> {
+    pub(super) fn commit_with(&self, write: impl FnOnce(Changes) -> Result<()>) -> Result<Commit> {
         let values_on_disk = self.log.status.borrow().values_on_disk;
         let (unwritten, values, mut changes, last) = {
             let state = &mut *self.log.lock();
             let has_values = state.values.serial > values_on_disk;
             let has_sessions = !state.held.sessions.is_empty() || !state.unwritten.sessions.is_empty();
             if !has_values && !has_sessions && !state.unwritten.progress {
-                return Ok(());
+                return Ok(Commit::Empty);
             }
             state.assert_invariants();
             let unwritten = std::mem::take(&mut state.unwritten);
@@ -264,7 +280,7 @@ impl Writer {
             status.values_on_disk = last.value;
             is_new
         });
-        Ok(())
+        Ok(Commit::Written)
     }
 
     /// Everything but the entries, which are sealed without the lock.

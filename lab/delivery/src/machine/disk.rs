@@ -49,6 +49,11 @@ pub(crate) struct Disk {
     pub(crate) renumbers_empty_files: bool,
     /// Bytes of the pages that were written to.
     pub(crate) written: usize,
+    /// How often processes have read from a file, and asked for a path's identity.
+    pub(crate) reads: usize,
+    pub(crate) lookups: usize,
+    /// This file is deleted during the next flush.
+    pub(crate) deleted_in_flush: Option<PathBuf>,
     /// This process is killed in the middle of a change to a file, after so many others.
     pub(crate) crash: Option<(usize, Arc<Process>)>,
 }
@@ -268,6 +273,10 @@ impl Disk {
         self.make_durable(inode, changes);
         self.unsynced_removals.clear();
         self.flushes.push((Instant::now(), self.history.len()));
+
+        if let Some(path) = self.deleted_in_flush.take() {
+            self.delete(&path);
+        }
     }
 
     fn make_durable(&mut self, inode: Inode, changes: Vec<Change>) {

@@ -72,6 +72,8 @@ impl StorageBackend for Handle {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let disk = &mut *lock(&self.disk);
+        disk.reads += 1;
+
         let sectors = offset as usize / SECTOR * SECTOR..offset as usize + out.len();
         if disk.file(self.inode).unreadable.range(sectors).next().is_some() || disk.fails_read(offset) {
             return Err(io_error());

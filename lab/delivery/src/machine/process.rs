@@ -231,7 +231,9 @@ impl Host for Process {
     }
 
     fn identity(&self, path: &Path) -> Option<u128> {
-        lock(&self.disk).identity(path)
+        let disk = &mut *lock(&self.disk);
+        disk.lookups += 1;
+        disk.identity(path)
     }
 
     fn canonical(&self, path: &Path) -> PathBuf {

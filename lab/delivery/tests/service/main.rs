@@ -6,6 +6,7 @@ mod answers;
 mod backpressure;
 mod balancing;
 mod closing;
+mod commits;
 mod cost;
 mod damage;
 mod durability;
