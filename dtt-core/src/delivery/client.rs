@@ -40,6 +40,8 @@ use crate::{
 
 /// Frames whose signatures are verified together.
 const BATCH: usize = 64;
+/// Batches that are read ahead. With one, the other cores would idle while its messages are handed to the driver.
+const CONCURRENT_BATCHES: usize = 4;
 /// A partial download in more ranges is not named in a request.
 const MAX_PARTIAL_RANGES: usize = 32;
 
@@ -314,5 +316,46 @@ fn verified(
             stream::iter(batch.into_iter().zip(verdicts).map(|(frame, verdict)| Ok((frame?, verdict))))
         }
     };
-    frames.ready_chunks(BATCH).then(verify).flatten().boxed()
+    frames.ready_chunks(BATCH).map(verify).buffered(CONCURRENT_BATCHES).flatten().boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use ed25519_dalek::SigningKey;
+
+    use super::*;
+    use crate::{
+        config::TopicConfig,
+        stats::{Counter, TopicCounters},
+        wire::{TopicId, v2::Head},
+    };
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_response_is_verified_four_batches_ahead_and_keeps_its_order() {
+        let topic = TopicId::new("topic");
+        let key = SigningKey::from_bytes(&[1; 32]);
+        let gate = Arc::new(Gate::new(topic, &TopicConfig::default(), TopicCounters::new().into()));
+
+        let mut expected = Vec::new();
+        for number in 0..6 * BATCH as u64 {
+            let is_valid = !number.is_multiple_of(7);
+            let signed_for = if is_valid { topic } else { TopicId::new("other") };
+            let message = (Head { number, ..Head::default() }, Bytes::from("content"));
+            expected.push((Envelope::sign_all(&signed_for, &key, &[message]).remove(0), is_valid));
+        }
+
+        let read = Arc::new(Counter::default());
+        let counter = read.clone();
+        let frames = stream::iter(expected.clone()).map(|(frame, _)| Ok(frame)).inspect(move |_| counter.add(1));
+        let mut response = verified(gate, frames.chain(stream::iter([Err(StreamError::Ended)])).boxed());
+
+        for (index, entry) in expected.into_iter().enumerate() {
+            let (frame, verdict) = response.next().await.unwrap().unwrap();
+            assert_eq!((frame, verdict.is_ok()), entry);
+
+            let batches = (index / BATCH + 4).min(6);
+            assert_eq!(read.get(), (batches * BATCH) as u64, "at frame {index}");
+        }
+        assert!(matches!(response.next().await, Some(Err(StreamError::Ended))));
+    }
 }
