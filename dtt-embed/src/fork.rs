@@ -31,7 +31,7 @@ fn release_ports_and_locks() {
         if nothing < 0 {
             return;
         }
-        let sockets = (0..DESCRIPTORS).filter(|descriptor| is_a_nodes(*descriptor));
+        let sockets = (0..DESCRIPTORS).filter(|descriptor| is_node_socket(*descriptor));
         for descriptor in sockets.chain(dtt_core::locked_descriptors()) {
             libc::dup2(nothing, descriptor);
             libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC);
@@ -41,7 +41,7 @@ fn release_ports_and_locks() {
 }
 
 /// Whether a descriptor is a UDP socket with a port of the engine.
-fn is_a_nodes(descriptor: i32) -> bool {
+fn is_node_socket(descriptor: i32) -> bool {
     // SAFETY: each address has its own size, and all zeros are a valid address.
     unsafe {
         let (mut kind, mut size) = (0i32, size_of::<i32>() as libc::socklen_t);

@@ -11,7 +11,7 @@
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
 //! - [`closing`]: what the languages add to closing.
 //! - [`log`]: the process's log, handed to a function.
-//! - [`place`]: which topic a program means, and how it joins it.
+//! - [`join_target`]: which topic a program means, and how it joins it.
 //! - [`access`]: invitations and grants, with or without a name.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
@@ -35,13 +35,13 @@ mod foreign;
 #[cfg(unix)]
 pub mod fork;
 mod hex;
+pub mod join_target;
 mod listening;
 #[cfg(test)]
 mod listening_test;
 pub mod log;
 mod owned;
 pub mod peek;
-pub mod place;
 mod queue;
 #[cfg(test)]
 mod queue_test;

@@ -14,7 +14,7 @@ use dtt_core::{
     },
 };
 
-use crate::place::Place;
+use crate::join_target::Place;
 
 /// A place in the DHT that has the records of a topic for some time.
 #[derive(Debug, Clone)]
@@ -59,15 +59,15 @@ pub async fn peek(
     dht: DhtConfig,
     minutes: Option<Vec<u64>>,
 ) -> Result<Vec<Slot>> {
-    let is_private = match place {
+    let is_v2 = match place {
         Place::Ticket(_) => true,
         Place::Name(..) => protocol == Protocol::V2,
         Place::Id(..) => false,
     };
-    if is_private && !is_member {
+    if is_v2 && !is_member {
         return Err(argument("secret", "a version 2 topic cannot be found without it"));
     }
-    let (keys, dht, mut slots) = (Keys::of(place, is_private, rotation).await?, Dht::new(&dht), Vec::new());
+    let (keys, dht, mut slots) = (Keys::of(place, is_v2, rotation).await?, Dht::new(&dht), Vec::new());
     for (slot, unix_seconds) in keys.slots(minutes) {
         slots.push(keys.look(&dht, slot, unix_seconds, is_member).await?);
     }
@@ -84,10 +84,10 @@ enum Keys {
 }
 
 impl Keys {
-    async fn of(place: Place, is_private: bool, rotation: Option<RotationHandle>) -> Result<Self> {
+    async fn of(place: Place, is_v2: bool, rotation: Option<RotationHandle>) -> Result<Self> {
         let root = match place {
             Place::Id(id, secret) => return Ok(Self::V1(TopicKeys::new(id, &secret, rotation))),
-            Place::Name(name, secret) if !is_private => {
+            Place::Name(name, secret) if !is_v2 => {
                 return Ok(Self::V1(TopicKeys::new(TopicId::new(name), &secret, rotation)));
             }
             Place::Name(name, secret) => {

@@ -1,7 +1,7 @@
 //! Finds out which topic a program means.
 
 use dtt_core::TopicId;
-pub(crate) use dtt_embed::place::Place;
+pub(crate) use dtt_embed::join_target::Place;
 use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 

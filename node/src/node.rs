@@ -115,7 +115,7 @@ impl Node {
             options = options.rotation(rotation.handle());
         }
         Call::begin(async move {
-            let joining = dtt_embed::place::Joining { nick, status, timeout, access_dir, access_source };
+            let joining = dtt_embed::join_target::Joining { nick, status, timeout, access_dir, access_source };
             place.join(&node, options, joining).await.map(Topic::new)
         })
     }

@@ -59,8 +59,8 @@ pub fn peek(
     let is_ticket = matches!(&place, Either::B(known) if known.ticket.is_some());
     let (options, is_member) = (read(options)?, is_ticket || secret.is_some());
     // Nobody can find a version 2 topic without its secret.
-    let is_private = is_member && options.get("protocol")? == "v2";
-    let protocol = if is_private { Protocol::V2 } else { Protocol::V1 };
+    let is_v2 = is_member && options.get("protocol")? == "v2";
+    let protocol = if is_v2 { Protocol::V2 } else { Protocol::V1 };
     let secret = secret.or_else(|| (!is_ticket).then(|| Given(Vec::new())));
     let (place, dht) = (self::place(place, secret)?, options.to_config().dht_config().clone());
     let rotation = rotation.map(Rotation::handle);

@@ -1,6 +1,6 @@
 //! Finds out which topic a program means.
 
-use dtt_embed::place::Place;
+use dtt_embed::join_target::Place;
 use pyo3::{exceptions::PyTypeError, prelude::*};
 
 use crate::{

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use dtt_core::JoinOptions;
-use dtt_embed::place::Joining;
+use dtt_embed::join_target::Joining;
 use pyo3::{IntoPyObjectExt, prelude::*};
 
 use crate::{

@@ -6,7 +6,7 @@ use iroh_gossip::proto::TopicId;
 use super::{frame::Incoming, plumtree::MAX_PUSH};
 use crate::{
     base::connection::Connection,
-    peers::{Direction, Established, Header, Peers, PrivateTopic, StreamAuth, StreamPermit, tunneling},
+    peers::{Direction, Established, Header, Peers, StreamAuth, StreamPermit, V2Topic, tunneling},
     wire::v2::Period,
 };
 
@@ -14,24 +14,24 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(super) enum Access {
     /// Protocol version 1: a stream begins with the topic's id.
-    Public,
+    V1,
     /// A stream begins with a proof of membership, which expires.
-    Private(StreamAuth),
+    V2(StreamAuth),
 }
 
 impl Access {
-    pub(super) fn new(private: Option<&PrivateTopic>) -> Self {
-        private.map_or(Self::Public, |private| Self::Private(private.auth.clone()))
+    pub(super) fn new(private: Option<&V2Topic>) -> Self {
+        private.map_or(Self::V1, |private| Self::V2(private.auth.clone()))
     }
 
     pub(super) fn auth(&self) -> Option<&StreamAuth> {
         match self {
-            Self::Public => None,
-            Self::Private(auth) => Some(auth),
+            Self::V1 => None,
+            Self::V2(auth) => Some(auth),
         }
     }
 
-    pub(super) fn is_private(&self) -> bool {
+    pub(super) fn is_v2(&self) -> bool {
         self.auth().is_some()
     }
 
@@ -48,8 +48,8 @@ impl Access {
     /// Whether both accept the same streams.
     pub(super) fn has_same_keys(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Public, Self::Public) => true,
-            (Self::Private(own), Self::Private(other)) => own.is_same(other),
+            (Self::V1, Self::V1) => true,
+            (Self::V2(own), Self::V2(other)) => own.is_same(other),
             _ => false,
         }
     }
@@ -61,14 +61,14 @@ impl Access {
 
     /// Only private topics push payloads.
     pub(super) fn max_frame(&self, max_message_size: usize) -> usize {
-        max_message_size + if self.is_private() { MAX_PUSH } else { 0 }
+        max_message_size + if self.is_v2() { MAX_PUSH } else { 0 }
     }
 
     /// Only the members of a private topic forward tunnels.
     pub(super) async fn connect(&self, peers: &Peers, peer: EndpointId) -> Option<Established> {
         match self {
-            Self::Public => peers.connect(peer).await,
-            Self::Private(auth) => tunneling::connect(peers, peer, auth).await,
+            Self::V1 => peers.connect(peer).await,
+            Self::V2(auth) => tunneling::connect(peers, peer, auth).await,
         }
     }
 
@@ -79,7 +79,7 @@ impl Access {
         connection: &Connection,
         peers: &Peers,
     ) -> Option<(Header, Option<Period>)> {
-        let Self::Private(auth) = self else { return Some((*topic.as_bytes(), None)) };
+        let Self::V2(auth) = self else { return Some((*topic.as_bytes(), None)) };
         let period = Period::at(peers.unix_seconds());
         Some((auth.header(connection, peers.endpoint().id(), period)?, Some(period)))
     }
@@ -92,19 +92,19 @@ impl Access {
     }
 
     pub(super) fn on_neighbor_up(&self, peer: &EndpointId) {
-        if let Self::Private(auth) = self {
+        if let Self::V2(auth) = self {
             auth.on_neighbor_up(peer);
         }
     }
 
     pub(super) fn on_leave(&self, peer: EndpointId) {
-        if let Self::Private(auth) = self {
+        if let Self::V2(auth) = self {
             auth.on_leave(peer);
         }
     }
 
     pub(super) fn on_proof_expired(&self, peer: EndpointId) {
-        if let Self::Private(auth) = self {
+        if let Self::V2(auth) = self {
             auth.on_proof_expired(peer);
         }
     }

@@ -154,15 +154,15 @@ impl GossipDriver {
         let config = common.swarm.clone();
         let mut timers = Timers::new();
         timers.insert(Instant::now() + timers::CLEANUP_INTERVAL, Due::Cleanup);
-        if access.is_private() {
+        if access.is_v2() {
             timers.insert(Instant::now() + timers::PROOF_CHECK_INTERVAL, Due::ProofCheck);
         }
         let own_data = peer_data::encode(own, policy, common.max_message_size);
         let swarm = Swarm::new(common.peers.endpoint().id(), own_data, config, random::any());
         let driver = Self {
-            overlay: Overlay::new(swarm, access.is_private().then_some(Role::Member)),
+            overlay: Overlay::new(swarm, access.is_v2().then_some(Role::Member)),
             overlay_clock: SteppedClock::default(),
-            tree: Plumtree::new(access.is_private(), common.max_message_size),
+            tree: Plumtree::new(access.is_v2(), common.max_message_size),
             begin: Instant::now(),
             tree_wakes: None,
             topic,

@@ -27,7 +27,7 @@ use crate::{
     },
     config::AddressHints,
     peers::{
-        Established, NO_ANSWER, PROTOCOL_ERROR, PeerUsage, Peers, PrivateTopic, Proofs, UnixSeconds, failure_detector,
+        Established, NO_ANSWER, PROTOCOL_ERROR, PeerUsage, Peers, Proofs, UnixSeconds, V2Topic, failure_detector,
         frames, peer_span, serve_control,
     },
     transport::{Addresses, SharedEndpoint},
@@ -98,7 +98,7 @@ impl Gossip {
         &self,
         topic: TopicId,
         policy: AddressHints,
-        private: Option<(&PrivateTopic, Arc<dyn Validator>)>,
+        private: Option<(&V2Topic, Arc<dyn Validator>)>,
     ) -> Result<(Sender, Subscription)> {
         let Inner { common, drivers, runtime } = &*self.0;
         if common.token.is_cancelled() {

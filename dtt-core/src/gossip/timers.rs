@@ -22,7 +22,7 @@ pub(super) const GRAFT_PERIOD: Duration = Duration::from_secs(30);
 pub(super) const DUPLICATE_PERIOD: Duration = Duration::from_secs(90);
 /// The same on a private topic, where no two messages are equal. A slow link delays a copy by minutes. If that copy counted as new, it
 /// would be forwarded across the slow link again, without end.
-pub(super) const PRIVATE_DUPLICATE_PERIOD: Duration = Duration::from_secs(600);
+pub(super) const V2_DUPLICATE_PERIOD: Duration = Duration::from_secs(600);
 
 // HyParView
 

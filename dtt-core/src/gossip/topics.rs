@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     base::{sync::Unpoisoned, task::Spawner},
-    peers::{Handlers, Header, Peers, PrivateTopic, Proofs, Proven, StreamAuth, failure_detector::Verdict},
+    peers::{Handlers, Header, Peers, Proofs, Proven, StreamAuth, V2Topic, failure_detector::Verdict},
     wire::v2::Period,
 };
 
@@ -56,7 +56,7 @@ impl Topics {
     pub(super) fn send_or_open(
         &self,
         topic: TopicId,
-        private: Option<&PrivateTopic>,
+        private: Option<&V2Topic>,
         control: Instruction,
         open: impl FnOnce(Access, &EndpointAddr) -> Sender,
     ) -> Sender {
@@ -91,11 +91,11 @@ impl Topics {
     }
 
     /// The private topic to which a control stream belongs.
-    pub(super) fn private(&self, header: &Header, proofs: &Proofs) -> Option<PrivateTopic> {
+    pub(super) fn private(&self, header: &Header, proofs: &Proofs) -> Option<V2Topic> {
         let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.auths_since(since))?;
         let inner = self.lock();
         let open = inner.open.get(&proven.topic).filter(|open| open.access.id() == Some(proven.auth))?;
-        Some(PrivateTopic { auth: open.access.auth()?.clone(), handlers: open.handlers.clone()? })
+        Some(V2Topic { auth: open.access.auth()?.clone(), handlers: open.handlers.clone()? })
     }
 
     /// The private topics that were opened since this many were, and how many there are by now.
@@ -175,7 +175,7 @@ impl Topics {
 
 impl Inner {
     fn forget(&mut self, topic: &TopicId) {
-        if self.open.remove(topic).is_some_and(|open| open.access.is_private()) {
+        if self.open.remove(topic).is_some_and(|open| open.access.is_v2()) {
             self.auths.retain(|(other, _)| other != topic);
             // Removal shifts the indices, so advance the generation past all of them. Each connection then scans the list again.
             self.earlier += self.auths.len() as u64 + 1;

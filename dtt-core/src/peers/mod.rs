@@ -28,8 +28,8 @@ pub(crate) use self::{
     admission::{ACCESS_REQUEST, Admission, Direction, StreamPermit},
     connections::{Connections, NO_ANSWER},
     control::{
-        Control, ControlRequest, FollowUp, FrameRequest, Handlers, MAX_FRAME, Policy, PrivateTopic, Response,
-        ResponseBody, serve_control,
+        Control, ControlRequest, FollowUp, FrameRequest, Handlers, MAX_FRAME, Policy, Response, ResponseBody, V2Topic,
+        serve_control,
     },
     dial_backoff::DialPriority,
     established::Established,

@@ -7,9 +7,9 @@ mod driver;
 mod features;
 mod handle;
 mod parts;
-mod private;
 mod send_order;
 mod timers;
+mod v2;
 mod version;
 
 pub use self::handle::Topic;

@@ -28,7 +28,7 @@ enum Rank {
     /// A relay, an address on a network that both nodes are on, or the one that this node sends from.
     Best,
     Global,
-    PrivateTopic,
+    Private,
     /// It most likely belongs to a network within a machine: that of its containers.
     Inner,
     /// It leads to the machine itself, or nowhere.
@@ -179,7 +179,7 @@ impl Networks {
             Some(shared) if is_first(ip, shared.prefix) => Rank::Inner,
             Some(_) => Rank::Best,
             None if is_global(ip) => Rank::Global,
-            None => Rank::PrivateTopic,
+            None => Rank::Private,
         }
     }
 
@@ -189,7 +189,7 @@ impl Networks {
             _ if self.outward.contains(&ip) => Rank::Best,
             _ if is_global(ip) => Rank::Global,
             Some(network) if network.is_inner => Rank::Inner,
-            _ => Rank::PrivateTopic,
+            _ => Rank::Private,
         }
     }
 }
@@ -282,8 +282,8 @@ mod tests {
             ("172.17.3.2", Rank::Best),
             ("8.8.4.4", Rank::Global),
             ("2001:db8::9", Rank::Global),
-            ("10.0.0.9", Rank::PrivateTopic),
-            ("100.64.0.9", Rank::PrivateTopic),
+            ("10.0.0.9", Rank::Private),
+            ("100.64.0.9", Rank::Private),
             ("192.168.1.1", Rank::Inner),
             ("172.17.3.1", Rank::Here),
             ("127.0.0.1", Rank::Here),
@@ -299,7 +299,7 @@ mod tests {
         for (address, rank) in [
             ("192.168.1.7", Rank::Best),
             ("8.8.4.4", Rank::Global),
-            ("fd00::7", Rank::PrivateTopic),
+            ("fd00::7", Rank::Private),
             ("172.17.3.1", Rank::Inner),
             ("127.0.0.1", Rank::Here),
         ] {

@@ -3,18 +3,18 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod again;
 mod delivery;
 mod gossip;
 mod losses;
 mod meet;
 mod own_gossip;
-mod private;
+mod peer_cache;
+mod persistence;
+mod rejoin;
 mod released;
-mod remembered;
-mod remembering;
 mod requests;
 mod same_key;
 mod survive;
+mod v2;
 mod wire;
 mod wire_v2;

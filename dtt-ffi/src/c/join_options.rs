@@ -7,7 +7,7 @@ use std::{
 };
 
 use dtt_core::{JoinOptions, RotationHandle, parse, sync::Unpoisoned};
-use dtt_embed::place::Joining;
+use dtt_embed::join_target::Joining;
 
 use super::{
     config::dtt_config_t,

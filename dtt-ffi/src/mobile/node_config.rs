@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dtt_core::{JoinOptions as CoreJoin, NodeConfig as CoreNode, Testnet, options::Options};
-use dtt_embed::place::Joining;
+use dtt_embed::join_target::Joining;
 
 use super::{
     access::AccessSources,

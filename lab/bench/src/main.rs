@@ -17,9 +17,9 @@ mod children;
 mod footprint;
 mod joins;
 mod median;
+mod persistence;
 mod python;
 mod receivers;
-mod remembering;
 mod report;
 mod requests;
 mod sealing;
@@ -47,8 +47,8 @@ fn main() -> Result<()> {
         ["c-abi"] => c_abi::alone(),
         ["messages"] => runtime.block_on(report::messages_alone()),
         ["requests"] => runtime.block_on(report::requests_alone()),
-        ["log"] => runtime.block_on(remembering::run()),
-        ["log-start", bootstrap, path] => runtime.block_on(remembering::start(bootstrap, path)),
+        ["log"] => runtime.block_on(persistence::run()),
+        ["log-start", bootstrap, path] => runtime.block_on(persistence::start(bootstrap, path)),
         ["languages"] => receivers::alone(),
         ["sealing"] => {
             println!("microseconds, ours and the peer's: {:?}", sealing::measure()?);

@@ -11,11 +11,7 @@ use crate::{
 
 impl GossipDriver {
     pub(super) fn send_epoch(&mut self, to: EndpointId) {
-        if self.access.is_private()
-            && !self.overlay.is_leaf()
-            && !self.has_quit
-            && self.kind_of(&to) != NeighborKind::Leaf
-        {
+        if self.access.is_v2() && !self.overlay.is_leaf() && !self.has_quit && self.kind_of(&to) != NeighborKind::Leaf {
             let current = *self.inbox.epoch.borrow();
             let (epoch, since) = current.unwrap_or_else(|| (Epoch(random::any::<u64>().into()), Instant::now()));
             self.inbox.epoch.send_replace(Some((epoch, since)));
@@ -24,7 +20,7 @@ impl GossipDriver {
     }
 
     pub(super) fn receive_epoch(&mut self, from: EndpointId, epoch: Epoch) {
-        if self.access.is_private() && self.neighbors.contains(&from) {
+        if self.access.is_v2() && self.neighbors.contains(&from) {
             self.link(from).shares_epochs = true;
             self.adopt_epoch(epoch, Some(from));
         }

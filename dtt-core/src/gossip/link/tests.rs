@@ -34,7 +34,7 @@ impl Sink for Throttled {
 fn throttled(rate: f64, repairs: bool) -> Link {
     let auth = StreamAuth::new(TopicKeys::new(Root::from_bytes(&[1; 32]), None), repairs, None);
     let peer = iroh::SecretKey::from_bytes(&[2; 32]).public();
-    let mut link = Link::new(TopicId::from_bytes([3; 32]), Access::Private(auth), peer, Waker::noop().clone());
+    let mut link = Link::new(TopicId::from_bytes([3; 32]), Access::V2(auth), peer, Waker::noop().clone());
     link.state = SendState::Open(Box::new(Throttled { rate, begin: Instant::now(), written: 0 }));
     link
 }

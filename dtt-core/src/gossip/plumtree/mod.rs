@@ -88,11 +88,11 @@ struct Tree {
 
 impl<P: Copy + Eq> Plumtree<P> {
     /// A node without neighbors, whose peers read frames of `max_message_size` bytes.
-    pub fn new(is_private: bool, max_message_size: usize) -> Self {
-        let duplicate_period = if is_private { timers::PRIVATE_DUPLICATE_PERIOD } else { timers::DUPLICATE_PERIOD };
+    pub fn new(is_v2: bool, max_message_size: usize) -> Self {
+        let duplicate_period = if is_v2 { timers::V2_DUPLICATE_PERIOD } else { timers::DUPLICATE_PERIOD };
         Self {
             neighbors: Vec::new(),
-            trees: is_private.then(|| LruCache::sparse(MAX_TREES)),
+            trees: is_v2.then(|| LruCache::sparse(MAX_TREES)),
             max_push: 0,
             seen: Seen::new(duplicate_period),
             missing: Missing::new(),

@@ -32,7 +32,7 @@ struct World {
 
 impl World {
     fn new(private: &[bool], links: &[(usize, usize)]) -> Self {
-        let nodes = private.iter().map(|is_private| Plumtree::new(*is_private, 4096)).collect();
+        let nodes = private.iter().map(|is_v2| Plumtree::new(*is_v2, 4096)).collect();
         let (now, spacing, rng) = (Duration::ZERO, Duration::ZERO, StdRng::seed_from_u64(1));
         let (under_way, last) = (BTreeMap::new(), BTreeMap::new());
         let mut world = Self {
@@ -264,15 +264,15 @@ fn a_wrong_id_does_not_shut_the_right_message_out() {
 
 #[test]
 fn a_copy_that_is_minutes_late_is_forwarded_again_only_after_its_id_has_expired() {
-    for (is_private, delay, is_new) in [(true, 599, false), (true, 600, true), (false, 89, false), (false, 90, true)] {
-        let (mut tree, mut out, content) = (Plumtree::new(is_private, 4096), Vec::new(), content(1, 0, 0));
+    for (is_v2, delay, is_new) in [(true, 599, false), (true, 600, true), (false, 89, false), (false, 90, true)] {
+        let (mut tree, mut out, content) = (Plumtree::new(is_v2, 4096), Vec::new(), content(1, 0, 0));
         (1..3).for_each(|peer| tree.neighbor_up(peer, &mut out));
         let gossip = Gossip { id: blake3::hash(&content).into(), content, scope: Scope::Swarm(0) };
         tree.receive(Duration::ZERO, 1, Message::Gossip(gossip.clone()), &mut out);
         out.clear();
         tree.receive(Duration::from_secs(delay), 2, Message::Gossip(gossip), &mut out);
         let is_forwarded = out.iter().any(|output| matches!(output, Output::Send(1, Message::Gossip(_))));
-        assert_eq!(is_forwarded, is_new, "private: {is_private}, after {delay} s");
+        assert_eq!(is_forwarded, is_new, "private: {is_v2}, after {delay} s");
     }
 }
 

@@ -75,10 +75,10 @@ impl Handlers {
 
 /// What the node needs to serve the members of a version 2 topic. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct PrivateTopic {
+pub(crate) struct V2Topic {
     pub(crate) auth: StreamAuth,
     pub(crate) handlers: Arc<Handlers>,
 }
 
 /// Finds the open topic whose membership a stream's header proves.
-pub(crate) type FindTopic = Arc<dyn Fn(&Header, &Proofs) -> Option<PrivateTopic> + Send + Sync>;
+pub(crate) type FindTopic = Arc<dyn Fn(&Header, &Proofs) -> Option<V2Topic> + Send + Sync>;

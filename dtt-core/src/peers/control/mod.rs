@@ -13,7 +13,7 @@ mod stream;
 
 pub(crate) use self::{
     client::{Control, Response},
-    handlers::{FindTopic, Handlers, PrivateTopic},
+    handlers::{FindTopic, Handlers, V2Topic},
     request::{ControlRequest, FollowUp, FrameRequest, MAX_FRAME, Policy, ResponseBody},
     server::serve_control,
     stream::open_stream,

@@ -137,7 +137,7 @@ impl Topic {
     /// Removes another key as [`Topic::remove`] does, and waits up to `limit` until the owner has collected its messages. If the key was
     /// removed before, the call starts no collection. With [`KeptHistory::OwnerOnly`], it stops one that has not ended.
     pub async fn remove_with(&self, key: EndpointId, history: KeptHistory, limit: Duration) -> Result<Removal> {
-        if key == self.private()?.control.id() {
+        if key == self.v2_features()?.control.id() {
             return Err(Error::argument("key", "it is this node's own, and a removed node gets no report; use remove"));
         }
         self.remove_at_version(key, history, None).await?;

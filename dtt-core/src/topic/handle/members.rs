@@ -19,7 +19,7 @@ impl Topic {
     /// A member that leaves is removed at once, and one that is killed or cut off within 15 s. Members with an older version of this
     /// library have an id alone. Fails on a topic of protocol version 1.
     pub async fn members(&self) -> Result<Vec<Member>> {
-        let features = self.private()?;
+        let features = self.v2_features()?;
         self.inner.parts.membership.ensure_open()?;
         Ok(features.presence.list().await)
     }
@@ -30,7 +30,7 @@ impl Topic {
     /// It never lags. A reader that falls behind by more than `event_capacity` gets the net change instead of each step. The queue ends when
     /// the topic closes. Fails if the topic is closed, or has protocol version 1.
     pub fn member_changes(&self) -> Result<Events> {
-        let features = self.private()?;
+        let features = self.v2_features()?;
         self.inner.parts.membership.ensure_open()?;
         let mut status = self.inner.parts.subscribers.status();
         let ended = async move { drop(status.wait_for(|status| !matches!(status, Status::Open(_))).await) };
@@ -42,7 +42,7 @@ impl Topic {
     pub fn set_nick(&self, nick: impl Into<String>) -> Result<()> {
         let nick = nick.into();
         within("nick", nick.len(), Card::MAX_NICK)?;
-        let features = self.private()?;
+        let features = self.v2_features()?;
         features.presence.describe(|own| own.nick = nick);
         Ok(())
     }
@@ -51,7 +51,7 @@ impl Topic {
     pub fn set_status(&self, status: impl Into<Bytes>) -> Result<()> {
         let status = status.into();
         within("status", status.len(), Card::MAX_STATUS)?;
-        let features = self.private()?;
+        let features = self.v2_features()?;
         features.presence.describe(|own| own.status = status.into());
         Ok(())
     }

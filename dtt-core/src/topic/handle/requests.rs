@@ -63,7 +63,7 @@ impl Topic {
     /// # Ok(()) }
     /// ```
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
-        let (features, content) = (self.private()?, self.request_content(content.into())?);
+        let (features, content) = (self.v2_features()?, self.request_content(content.into())?);
         if member == features.control.id() {
             return Err(Error::argument("member", "it is this node itself"));
         }
@@ -95,7 +95,7 @@ impl Topic {
         limit: Duration,
         options: RequestAnyOptions,
     ) -> Result<MemberResponse> {
-        let (features, content) = (self.private()?, self.request_content(content.into())?);
+        let (features, content) = (self.v2_features()?, self.request_content(content.into())?);
         let no_server = match &options.nick {
             Some(nick) => {
                 within("nick", nick.len(), Card::MAX_NICK).map(|()| "no other member with this nick takes requests")?
@@ -155,7 +155,7 @@ impl Topic {
     ///
     /// A member that asks while nobody takes requests gets an error after a second. Fails on a topic of protocol version 1.
     pub fn requests(&self) -> Result<Requests> {
-        let features = self.private()?;
+        let features = self.v2_features()?;
         features.presence.advertise_handler();
         Ok(features.requests.take())
     }
@@ -173,7 +173,7 @@ impl Topic {
     }
 
     pub(crate) fn serve(&self, handler: Handler) -> Result<()> {
-        let features = self.private()?;
+        let features = self.v2_features()?;
         self.inner.parts.membership.ensure_open()?;
         features.presence.advertise_handler();
         handler.attach(&features.requests);
@@ -181,7 +181,7 @@ impl Topic {
     }
 
     /// What a private topic has in addition.
-    pub(super) fn private(&self) -> Result<&Features> {
+    pub(super) fn v2_features(&self) -> Result<&Features> {
         self.inner
             .outbound
             .features()

@@ -1,7 +1,7 @@
 //! Nodes that meet over an embedded DHT and exchange messages, on real sockets.
 
-mod ends;
-mod in_vain;
+mod closing;
+mod join_errors;
 
 use std::{collections::HashSet, time::Duration};
 

@@ -5,8 +5,8 @@ mod hostile;
 mod merge;
 mod nat;
 mod pause;
-mod private;
 mod publisher;
+mod v2;
 
 use std::collections::BTreeMap;
 

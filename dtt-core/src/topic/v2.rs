@@ -25,7 +25,7 @@ use crate::{
     },
     events::Event,
     gossip::{NeighborKind, Role},
-    peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
+    peers::{Admission, Control, Handlers, V2Topic, stream_auth::StreamAuth},
     presence::Presence,
     requests::{Balancer, RequestServer},
     stats::TopicStats,
@@ -101,9 +101,9 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         )
     });
     access.iter().for_each(|access| access.register(&mut handlers));
-    let private = PrivateTopic { auth, handlers: handlers.into() };
-    let subscribed = gossip.subscribe(topic.into(), policy, Some((&private, delivery.gate.clone())));
-    let ((sender, events), handlers) = (or_close(subscribed, delivery.log.as_ref()).await?, private.handlers);
+    let v2_topic = V2Topic { auth, handlers: handlers.into() };
+    let subscribed = gossip.subscribe(topic.into(), policy, Some((&v2_topic, delivery.gate.clone())));
+    let ((sender, events), handlers) = (or_close(subscribed, delivery.log.as_ref()).await?, v2_topic.handlers);
 
     sender.set_role(match config.delivery().publish_only() {
         false if delivery.log.is_some() => Role::Keeper,

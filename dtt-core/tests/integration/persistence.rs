@@ -22,7 +22,7 @@ use crate::common::*;
 
 const NAME: &str = "remembering";
 /// The test that starts processes from its own program, and what it tells them: the DHT, and a folder.
-const KILLED: &str = "remembering::a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice";
+const KILLED: &str = "persistence::a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice";
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
 const FOLDER: &str = "DTT_TEST_FOLDER";
 
