@@ -19,7 +19,7 @@ use crate::{
     store::{Begun, Day, Has, Log, Stored, from_frame, to_frames},
     wire::v2::{
         Detached, Known, Question, Wanted,
-        replication::{GetHave, Hello},
+        replication::{Capacity, GetHave, Hello},
     },
 };
 
@@ -93,7 +93,7 @@ impl Fallback for Client {
             replica.hello(
                 *task,
                 Hello {
-                    keeper: has_log.then_some([u64::MAX; 3]),
+                    keeper: has_log.then_some(Capacity::UNLIMITED),
                     forgotten: None,
                     sends_caught_up: false,
                     takes_ack_mode: false,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dtt_core::{
     SecretKey, Ticket, TopicId,
     simulation::{
-        replication::{Advertisement, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
+        replication::{Advertisement, Capacity, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
         values::{self, Rank, Record, Role, Status},
     },
     wire::v2::{Card, Envelope, Head, TopicKeys, Unsigned},
@@ -168,7 +168,8 @@ impl Faulty {
                 vec![Update::Haves(haves.into_iter().take(4).map(false_have).collect(), Default::default())]
             }
             Update::Hello(mut hello) if self.tells(UPDATE, 0.5) => {
-                hello.keeper = Some([absurd(); 3]);
+                let limit = absurd();
+                hello.keeper = Some(Capacity { log_size: limit, keep_secs: limit, max_payload: limit });
                 let all = Digest { first: (0, [0; 4]), last: (u64::MAX, [0xff; 4]), digest: 0 };
                 vec![
                     Update::Hello(hello),

@@ -10,7 +10,8 @@ use crate::{
     wire::v2::{
         Head,
         replication::{
-            AckMode, Advertisement, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus, Update, Want, Watch,
+            AckMode, Advertisement, Capacity, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus, Update,
+            Want, Watch,
         },
     },
 };
@@ -20,6 +21,7 @@ pub(super) fn lie(swarm: &mut Swarm, to: usize, input: &mut Input) {
     swarm.checker.has_faulty_member = true;
     let liar = (to + 1 + input.below(swarm.size() - 1)) % swarm.size();
     let from = swarm.id(liar);
+
     match input.below(8) {
         0..=4 => {
             let frame = if input.one_in(16) { input.bytes() } else { update(swarm, liar, input).to_bytes() };
@@ -53,7 +55,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
         }),
         1 => Update::CaughtUp,
         2 => Update::Hello(Hello {
-            keeper: input.one_in(2).then(|| [number(input); 3]),
+            keeper: input.one_in(2).then(|| capacity(input)),
             forgotten: input.one_in(2).then(|| (session(swarm, input), number(input), age(input))),
             sends_caught_up: input.one_in(2),
             takes_ack_mode: true,
@@ -66,6 +68,11 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
         }
         _ => Update::Haves((0..=input.below(3)).map(|_| have(swarm, input)).collect(), Default::default()),
     }
+}
+
+fn capacity(input: &mut Input) -> Capacity {
+    let limit = number(input);
+    Capacity { log_size: limit, keep_secs: limit, max_payload: limit }
 }
 
 fn request(swarm: &Swarm, input: &mut Input) -> Request {

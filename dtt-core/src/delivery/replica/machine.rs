@@ -171,7 +171,11 @@ impl Replica {
     ) -> Self {
         let delivery = config.delivery();
         let index = Index::new(0, own, delivery, log);
-        let capacity = [config.log().size() as u64, config.log().keep().as_secs(), delivery.max_payload() as u64];
+        let capacity = Capacity {
+            log_size: config.log().size() as u64,
+            keep_secs: config.log().keep().as_secs(),
+            max_payload: delivery.max_payload() as u64,
+        };
         let required = delivery.keepers().iter().map(|keeper| *keeper.as_bytes()).collect();
         Self {
             links: Links::new(own.author, index.has_log(), required),

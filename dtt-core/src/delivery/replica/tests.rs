@@ -23,7 +23,7 @@ use crate::{
     TopicConfig, TopicId,
     base::{ids::SessionId, now::Now, ranges::Ranges},
     events::Message,
-    wire::v2::replication::{Have, Hello, Update},
+    wire::v2::replication::{Capacity, Have, Hello, Update},
 };
 
 #[derive(Debug)]
@@ -369,7 +369,7 @@ fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
         let mut member = Member::connected();
         let watch = member.watch;
         let hello = Hello {
-            keeper: Some([u64::MAX; 3]),
+            keeper: Some(Capacity::UNLIMITED),
             forgotten: None,
             sends_caught_up: false,
             takes_ack_mode: false,

@@ -155,8 +155,25 @@ pub enum SearchStatus {
     },
 }
 
-/// `log.size`, `log.keep` in seconds and `delivery.max_payload`.
-pub type Capacity = [u64; 3];
+/// The limits of a keeper's log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Capacity {
+    /// `log.size` in bytes.
+    pub log_size: u64,
+    /// `log.keep` in seconds.
+    pub keep_secs: u64,
+    /// `delivery.max_payload` in bytes.
+    pub max_payload: u64,
+}
+
+impl Capacity {
+    pub(crate) const UNLIMITED: Self = Self { log_size: u64::MAX, keep_secs: u64::MAX, max_payload: u64::MAX };
+
+    /// Whether each limit is at least that of `other`.
+    pub(crate) fn covers(self, other: Self) -> bool {
+        self.log_size >= other.log_size && self.keep_secs >= other.keep_secs && self.max_payload >= other.max_payload
+    }
+}
 
 /// The order of reconciliation: a session's number, and the first bytes of its author.
 pub type SortKey = (u64, [u8; 4]);

@@ -106,8 +106,7 @@ impl Replica {
     /// Whether a neighbor has no log, or one with a lower limit than this node's.
     fn is_weaker_neighbor(&self, link: &Link) -> bool {
         let own = self.capacity.unwrap_or_default();
-        let keeps_as_much =
-            link.capacity().is_some_and(|theirs| theirs.iter().zip(own).all(|(theirs, own)| *theirs >= own));
+        let keeps_as_much = link.capacity().is_some_and(|theirs| theirs.covers(own));
         // A neighbor of which nothing is known yet leaves the verdict as it is.
         let is_known = link.is_reconciled() || self.has_weaker_neighbor;
         link.is_neighbor() && link.kind() != NeighborKind::Leaf && is_known && !keeps_as_much

@@ -6,7 +6,7 @@ use super::swarms::*;
 use crate::{
     DeliveryConfig,
     delivery::harness::{Options, Swarm},
-    wire::v2::replication::{Frame, Hello, Update},
+    wire::v2::replication::{Capacity, Frame, Hello, Update},
 };
 
 fn far(options: Options) -> Options {
@@ -82,7 +82,7 @@ fn history_that_was_offered_and_never_sent_is_reported() {
 /// The keeper dies after its first frame.
 fn interrupt(swarm: &mut Swarm, reader: usize, keeper: usize) {
     let hello = Update::Hello(Hello {
-        keeper: Some([u64::MAX; 3]),
+        keeper: Some(Capacity::UNLIMITED),
         forgotten: None,
         sends_caught_up: false,
         takes_ack_mode: false,

@@ -7,7 +7,7 @@ use crate::{
     TopicId,
     base::ids::SessionId,
     wire::v2::replication::{
-        AckMode, Advertisement, Digest, Frame, Have, Hello, Reply, SearchStatus, Update, Watch, WatchRequest,
+        AckMode, Advertisement, Capacity, Digest, Frame, Have, Hello, Reply, SearchStatus, Update, Watch, WatchRequest,
     },
 };
 
@@ -77,7 +77,7 @@ fn each_release_reads_the_frames_of_the_other() {
     let (keeper, forgotten) = (Some([1, 2, 3]), Some((session(1), 4, 5)));
     let hello = |is_new| {
         Update::Hello(Hello {
-            keeper,
+            keeper: Some(Capacity { log_size: 1, keep_secs: 2, max_payload: 3 }),
             forgotten,
             sends_caught_up: is_new,
             takes_ack_mode: is_new,

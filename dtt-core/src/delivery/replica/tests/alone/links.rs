@@ -7,7 +7,7 @@ use crate::{
     delivery::replica::{Arrival, TaskId, Urgency, Verified, WantEnd},
     wire::v2::{
         Detached,
-        replication::{Hello, Update, Watch},
+        replication::{Capacity, Hello, Update, Watch},
     },
 };
 
@@ -182,9 +182,10 @@ fn a_keeper_refutes_a_suspicion_once_for_each_new_neighbor() {
 
 #[test]
 fn a_keeper_visits_the_others_and_advertises_itself_when_it_gets_a_weaker_neighbor() {
-    let own = [256 << 20, 90 * 86_400, 1 << 20];
-    let lower = |place: usize| std::array::from_fn(|at| own[at] - u64::from(at == place));
-    for (keeper, is_weaker) in [(Some(own), false), (Some(lower(0)), true), (Some(lower(2)), true), (None, true)] {
+    let own = Capacity { log_size: 256 << 20, keep_secs: 90 * 86_400, max_payload: 1 << 20 };
+    let less_log = Capacity { log_size: own.log_size - 1, ..own };
+    let less_payload = Capacity { max_payload: own.max_payload - 1, ..own };
+    for (keeper, is_weaker) in [(Some(own), false), (Some(less_log), true), (Some(less_payload), true), (None, true)] {
         let (mut node, task) = watched_keeper(KEEPER);
         node.list([5]).until(100).set_neighbor(2, true).hello(2, Hello { keeper, ..PLAIN }).trace();
         assert_eq!(node.until(200).synced(2).trace(), if is_weaker { "200 watch 5" } else { "" });

@@ -11,12 +11,12 @@ use crate::{
         replica::{Action, Arrival, CallId, Departure, Outbox, Replica, SearchEvent, TaskId, Verified, WantEnd},
     },
     gossip::Flow,
-    wire::v2::replication::{Hello, SearchStatus, Update, Watch, WatchRequest},
+    wire::v2::replication::{Capacity, Hello, SearchStatus, Update, Watch, WatchRequest},
 };
 
 pub(super) const PLAIN: Hello =
     Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false, reports_downloads: false };
-pub(super) const KEEPER: Hello = Hello { keeper: Some([u64::MAX; 3]), ..PLAIN };
+pub(super) const KEEPER: Hello = Hello { keeper: Some(Capacity::UNLIMITED), ..PLAIN };
 
 /// The search of a member that has long been there.
 pub(super) const ESTABLISHED: SearchStatus = SearchStatus::Ended { age_ms: 3_600_000, has_reached_dht: true };

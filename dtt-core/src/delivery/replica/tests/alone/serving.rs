@@ -10,7 +10,7 @@ use crate::{
     store::{LogIndex, Stored},
     wire::v2::{
         Detached,
-        replication::{Hello, Update, Watch},
+        replication::{Capacity, Hello, Update, Watch},
     },
 };
 
@@ -140,7 +140,10 @@ fn a_have_for_one_message_comes_only_if_it_confirms_that_message() {
 #[test]
 fn a_keeper_says_its_limits_and_watches_up_to_64_peers_back() {
     let mut node = Node::keeper();
-    assert_eq!(node.serve(2, &watch()).1.keeper, Some([256 << 20, 90 * 86_400, 1 << 20]));
+    assert_eq!(
+        node.serve(2, &watch()).1.keeper,
+        Some(Capacity { log_size: 256 << 20, keep_secs: 90 * 86_400, max_payload: 1 << 20 })
+    );
     assert_eq!(node.trace(), "0 watch 2");
     node.serve(1, &watch());
     node.end_watch(2).serve(2, &watch());
