@@ -101,10 +101,12 @@ impl Client {
         control.connect_for::<Watch>(self.peer).await?;
         let mut clock =
             delivery.log.as_ref().filter(|_| control.auth.confirms_clock()).map(|log| (log, log.read_clock()));
+
         let (mut opener, watch) = delivery.update(|replica| Opener::new(replica, *task, is_neighbor));
         let (follow_ups, queue) = mpsc::unbounded_channel();
         let send = |frame: Vec<u8>| follow_ups.send(frame.into()).or(Err(StreamError::Stopped));
         let mut response = control.call(self.peer, &watch, Some(queue)).await?;
+
         let mut timer = ResponseTimer::new(&control.peers, self.peer, timers::RECONCILE_TIMEOUT);
         let mut has_responded = false;
         loop {
@@ -118,6 +120,7 @@ impl Client {
                 error = timer.expired(opener.awaits_response()) => Err(error),
             };
             timer.reset();
+
             let mut update = match frame {
                 // No earlier release is on a managed topic.
                 Err(error) if error.is_reset() && !has_responded && delivery.gate.authors.is_none() => {
@@ -129,6 +132,7 @@ impl Client {
             if let Some((log, reading)) = clock.take() {
                 log.confirm_clock(reading);
             }
+
             let voided = match &mut update {
                 Update::Haves(haves, _) => delivery.screen(haves, opener.is_keeper()),
                 _ => Vec::new(),
@@ -144,6 +148,7 @@ impl Client {
                 send(frame)?;
             }
             delivery.acknowledged.notify_waiters();
+
             while !delivery.replica().takes_haves(&task.peer) {
                 probe::reached("link_backpressure");
                 sleep(timers::TICK).await;
@@ -161,7 +166,8 @@ impl Client {
 
     /// Fetches messages. Each frame may take `limit`.
     pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
-        let (before, began) = (self.partials(), Instant::now());
+        let before = self.partials();
+        let began = Instant::now();
         let result = if is_legacy {
             Box::pin(self.want_legacy(sessions, limit)).await
         } else {
@@ -171,6 +177,7 @@ impl Client {
             probe::reached("want_stalled");
             tracing::debug!(target: "dtt::topic", %error, "a fetch has failed");
         }
+
         let end = match result {
             Ok(()) => WantEnd::Complete,
             Err(_) if self.partials() != before => WantEnd::Resumable,
@@ -197,15 +204,14 @@ impl Client {
             max_payload,
             partial: partials.iter().map(|it| (it.root, it.pieces.clone())).collect(),
         };
-        let frames = match self.peer == self.control.id() {
-            true => {
-                self.delivery.clone().want(self.task.peer, want).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
-            }
-            false => {
-                let received = self.delivery.received_bytes.clone();
-                self.control.call_counted(self.peer, &want, None, Some(received)).await?.boxed()
-            }
+
+        let frames = if self.peer == self.control.id() {
+            self.delivery.clone().want(self.task.peer, want).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
+        } else {
+            let received = self.delivery.received_bytes.clone();
+            self.control.call_counted(self.peer, &want, None, Some(received)).await?.boxed()
         };
+
         self.read(frames, max_payload, partials, limit, |it| {
             sessions.get_mut(&it.id).is_some_and(|numbers| numbers.remove(it.number))
         })
@@ -232,12 +238,14 @@ impl Client {
         mut is_expected: impl FnMut(&Verified) -> bool,
     ) -> Result<(), StreamError> {
         let Delivery { gate, log, payloads, .. } = &*self.delivery;
-        let (mut frames, mut deadline) = (verified(gate.clone(), frames), Instant::now() + limit);
+        let mut frames = verified(gate.clone(), frames);
+        let mut deadline = Instant::now() + limit;
         while let Some((frame, verdict)) = timeout_at(deadline, frames.next()).await?.transpose()? {
             if frame.is_empty() {
                 max_inline = 0;
                 continue;
             }
+
             let inline =
                 Envelope::of_log(&frame).filter(|it| it.head.detached).and_then(|it| Detached::from_bytes(&it.payload));
             let opened = verdict.and_then(|()| gate.open(self.peer, frame, None)).inspect_err(|refusal| {
@@ -245,21 +253,15 @@ impl Client {
                 gate.counters.message_refused(*refusal);
             });
             let mut message = opened.ok().filter(&mut is_expected);
+
             if let Some(payload) = inline.filter(|payload| payload.length <= max_inline.min(MAX_PAYLOAD)) {
                 let pieces = stream::unfold(&mut frames, |frames| async move {
                     Some((timeout(limit, frames.next()).await.unwrap_or_default()?.ok()?.0, frames))
                 });
                 let mut pieces = pieces.take(payload.pieces() as usize).boxed();
                 let accepted = if message.is_some() { payloads.max() } else { 0 };
-                match inline::read(
-                    log.as_ref().filter(|_| message.is_some()),
-                    &mut pieces,
-                    &payload,
-                    partials,
-                    accepted,
-                )
-                .await
-                {
+                let log = log.as_ref().filter(|_| message.is_some());
+                match inline::read(log, &mut pieces, &payload, partials, accepted).await {
                     Transfer::Whole(content) => message = message.map(|it| it.complete(content)),
                     Transfer::TooLarge => {}
                     Transfer::Part | Transfer::Wrong => {
@@ -267,6 +269,7 @@ impl Client {
                     }
                 }
             }
+
             if let Some(message) = message {
                 history::wait_for_readers(&self.delivery, &self.subscribers, &message).await;
                 self.fetched.send(Fetched::Message(self.task, message.into())).await.or(Err(StreamError::Stopped))?;

@@ -1,6 +1,6 @@
 //! A subscriber with a cursor: it replays the log, and then follows new commits.
 
-use std::{collections::HashMap, sync::Arc, task::Waker};
+use std::{collections::HashMap, sync::Arc};
 
 use iroh_gossip::proto::DeliveryScope;
 
@@ -103,12 +103,15 @@ impl Reader {
     }
 
     async fn follow_until_end(&mut self, mut live: Events) -> Option<()> {
-        let (mut status, mut has_ended, mut is_open) = (self.log.status(), false, true);
+        let mut status = self.log.status();
+        let mut has_ended = false;
+        let mut is_open = true;
         loop {
             let (on_disk, caught_up) = {
                 let status = status.borrow_and_update();
                 (status.on_disk, status.caught_up.filter(|_| !has_ended))
             };
+
             self.report_lag().await?;
             if let Some(caught_up) = caught_up.filter(|it| it.position <= self.position) {
                 has_ended = true;
@@ -117,6 +120,7 @@ impl Reader {
                 }
                 self.push(&[Event::HistoryEnd]).await?;
             }
+
             let unlogged: Vec<Event> = std::iter::from_fn(|| live.try_next()).collect();
             self.push(&unlogged).await?;
             self.read_repaired().await?;
@@ -124,6 +128,7 @@ impl Reader {
             if self.position < last && self.read(last).await? {
                 continue;
             }
+
             if !is_open {
                 return None;
             }
@@ -157,6 +162,7 @@ impl Reader {
         else {
             return Some(false);
         };
+
         let mut events = Vec::with_capacity(entries.len());
         for (position, entry) in entries {
             match entry {
@@ -170,19 +176,20 @@ impl Reader {
                 Some(Entry::Gap { session_id, first, end }) => {
                     let seen = self.seen.entry(session_id).or_default();
                     let new = Ranges::of(first, end).without(seen);
-                    events.extend(
-                        new.iter().filter_map(|(first, end)| Gap::new(&session_id, first, end)).map(Event::Gap),
-                    );
+                    let gaps = new.iter().filter_map(|(first, end)| Gap::new(&session_id, first, end));
+                    events.extend(gaps.map(Event::Gap));
                     seen.insert_range(first, end);
                 }
                 None if events.last() == Some(&Event::Lagged(None)) => {}
                 None => events.push(Event::Lagged(None)),
             }
         }
+
         self.forget_sessions();
         self.position = reached;
         self.damaged.extend(damaged);
-        self.push(&events).await.map(|()| true)
+        self.push(&events).await?;
+        Some(true)
     }
 
     /// A session that the log has forgotten has no tombstone. Waiting until half are forgotten takes constant time for each.
@@ -206,8 +213,12 @@ impl Reader {
     /// `None` if the subscriber is gone.
     async fn push(&self, events: &[Event]) -> Option<()> {
         for events in events.chunks(self.capacity) {
-            self.queue.wait_for_capacity(events.len()).await.then_some(())?;
-            self.queue.push(events).into_iter().for_each(Waker::wake);
+            if !self.queue.wait_for_capacity(events.len()).await {
+                return None;
+            }
+            if let Some(reader) = self.queue.push(events) {
+                reader.wake();
+            }
         }
         Some(())
     }

@@ -126,15 +126,23 @@ impl DeliveryDriver {
         if !self.delivery.replica().takes_messages() {
             return None;
         }
-        let (gate, envelope) = (self.delivery.gate.clone(), Envelope::without_payload(&message.content));
+
+        let gate = self.delivery.gate.clone();
+        let envelope = Envelope::without_payload(&message.content);
         let pushed = message.content.slice(envelope.len()..);
-        let opened = gate.open(message.delivered_from, envelope.clone(), Some(message.scope));
-        let is_new = opened
-            .map(|verified| self.take(verified, pushed, Arrival::Gossip) || self.delivery.replica().is_newcomer());
-        is_new
-            .and_then(|is_new| is_new.then_some(envelope).ok_or(Refusal::Repeated))
-            .inspect_err(|refusal| gate.counters.message_refused(*refusal))
-            .ok()
+
+        let refusal = match gate.open(message.delivered_from, envelope.clone(), Some(message.scope)) {
+            Ok(verified) => {
+                let is_new = self.take(verified, pushed, Arrival::Gossip);
+                if is_new || self.delivery.replica().is_newcomer() {
+                    return Some(envelope);
+                }
+                Refusal::Repeated
+            }
+            Err(refusal) => refusal,
+        };
+        gate.counters.message_refused(refusal);
+        None
     }
 
     /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk.
@@ -224,18 +232,26 @@ impl DeliveryDriver {
         self.delivery.publish_links();
         self.payloads.clear();
         self.incomplete_of.clear();
-        std::mem::take(&mut self.incomplete).into_values().for_each(|(message, _)| self.fetch(message));
+        for (message, _guard) in std::mem::take(&mut self.incomplete).into_values() {
+            self.fetch(message);
+        }
     }
 
     /// Waits until there may be events. Returns the envelope of a new message that came in a response. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Option<Bytes> {
         for (call, answer) in self.answers.drain(..) {
-            // The caller may have stopped waiting.
-            let _ = self.delivery.calls.end(call).map(|caller| caller.send(answer));
+            if let Some(caller) = self.delivery.calls.end(call) {
+                // The caller may have stopped waiting.
+                let _ = caller.send(answer);
+            }
         }
-        let (delivery, deadline) = (self.delivery.clone(), self.delivery.replica().deadline());
-        let (is_paused, now) = (delivery.membership.is_paused(), delivery.clock.now().mono);
+
+        let delivery = self.delivery.clone();
+        let deadline = self.delivery.replica().deadline();
+        let is_paused = delivery.membership.is_paused();
+        let now = delivery.clock.now().mono;
         let is_asleep = is_paused && !delivery.membership.has_neighbors() || deadline == Duration::MAX;
+
         // The runtime's timers take up to a millisecond even if their time has come.
         let is_due = deadline <= now;
         let deadline = delivery.clock.instant(deadline.min(now + timers::MAX_IDLE));
@@ -243,6 +259,7 @@ impl DeliveryDriver {
         if !is_asleep && !is_due && (self.timer.is_elapsed() || deadline < self.timer.deadline()) {
             self.timer.reset(deadline);
         }
+
         let timer = OptionFuture::from((!is_due).then_some(&mut self.timer));
         let has_capacity = delivery.log.as_ref().is_none_or(|log| log.has_capacity());
         tokio::select! {
@@ -266,39 +283,50 @@ impl DeliveryDriver {
     pub(crate) fn take_events(&mut self, most: usize) -> Vec<Event> {
         let actions = self.delivery.replica().take_actions();
         for action in actions {
-            match action {
-                Action::Watch { task, is_neighbor } => {
-                    locate(&self.delivery, &self.gossip, &task.peer);
-                    let (sender, requests) = mpsc::unbounded_channel();
-                    self.requests.retain(|_, sender| !sender.is_closed());
-                    self.requests.insert(task.number, sender);
-                    self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor, requests).boxed())
-                }
-                // A watch that has ended tells the replica itself.
-                Action::Request(task, request) => {
-                    _ = self.requests.get(&task.number).map(|sender| sender.send(request))
-                }
-                Action::Search(event) => self.search_events.push(event),
-                Action::Want { task, sessions, timeout, is_legacy } => {
-                    self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout, is_legacy).boxed())
-                }
-                Action::AwaitStored { task, id, number } => {
-                    self.spawn(task, Duration::ZERO, |client| client.await_stored(AwaitStored { id, number }).boxed())
-                }
-                Action::Cancel(number) => drop(self.tasks.remove(&number)),
-                Action::Address(keeper, address) => {
-                    EndpointId::from_bytes(&keeper).into_iter().for_each(|keeper| self.gossip.learn(keeper, &address))
-                }
-                Action::Flow(peer, flow) => {
-                    EndpointId::from_bytes(&peer).into_iter().for_each(|peer| self.sender.set_flow(peer, flow))
-                }
-                Action::Answer(call, answer) => self.answers.push((call, answer)),
-            }
+            self.carry_out(action);
         }
+
         let events: Vec<Event> = self.delivery.replica().take_outputs(most).map(event_of).collect();
         let replayed = events.iter().filter(|event| matches!(event, Event::Received(message) if message.replayed));
         self.delivery.gate.counters.replayed.add(replayed.count() as u64);
         events
+    }
+
+    fn carry_out(&mut self, action: Action) {
+        match action {
+            Action::Watch { task, is_neighbor } => {
+                locate(&self.delivery, &self.gossip, &task.peer);
+                let (sender, requests) = mpsc::unbounded_channel();
+                self.requests.retain(|_, sender| !sender.is_closed());
+                self.requests.insert(task.number, sender);
+                self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor, requests).boxed())
+            }
+            // A watch that has ended tells the replica itself.
+            Action::Request(task, request) => {
+                if let Some(sender) = self.requests.get(&task.number) {
+                    let _ = sender.send(request);
+                }
+            }
+            Action::Search(event) => self.search_events.push(event),
+            Action::Want { task, sessions, timeout, is_legacy } => {
+                self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout, is_legacy).boxed())
+            }
+            Action::AwaitStored { task, id, number } => {
+                self.spawn(task, Duration::ZERO, |client| client.await_stored(AwaitStored { id, number }).boxed())
+            }
+            Action::Cancel(number) => drop(self.tasks.remove(&number)),
+            Action::Address(keeper, address) => {
+                if let Ok(keeper) = EndpointId::from_bytes(&keeper) {
+                    self.gossip.learn(keeper, &address);
+                }
+            }
+            Action::Flow(peer, flow) => {
+                if let Ok(peer) = EndpointId::from_bytes(&peer) {
+                    self.sender.set_flow(peer, flow);
+                }
+            }
+            Action::Answer(call, answer) => self.answers.push((call, answer)),
+        }
     }
 
     /// Starts a task that goes on for `linger` after it is canceled, unless the topic closes.
@@ -307,7 +335,9 @@ impl DeliveryDriver {
         let Ok(peer) = EndpointId::from_bytes(&task.peer) else {
             return self.apply(|replica| replica.watch_ended(task));
         };
-        let (token, fetched) = (CancellationToken::new(), self.fetched.0.clone());
+
+        let token = CancellationToken::new();
+        let fetched = self.fetched.0.clone();
         let guard = token.clone().drop_guard();
         let work = run(Client {
             delivery: self.delivery.clone(),
@@ -324,27 +354,30 @@ impl DeliveryDriver {
                 () = work => {}
             }
         };
+
         self.tasks.retain(|_, (task, _)| !task.is_finished());
-        self.tasks.insert(
-            task.number,
-            (
-                task::spawn(
-                    work.instrument(tracing::debug_span!(target: "dtt::topic", "peer", id = %peer.fmt_short())),
-                ),
-                guard,
-            ),
-        );
+        let span = tracing::debug_span!(target: "dtt::topic", "peer", id = %peer.fmt_short());
+        let handle = task::spawn(work.instrument(span));
+        self.tasks.insert(task.number, (handle, guard));
     }
 
     fn take_fetched(&mut self, fetched: Fetched) -> Option<Bytes> {
         match fetched {
             Fetched::Message(task, message) => {
-                let (envelope, id, number) = (message.message.envelope.clone(), message.id, message.number);
+                let Verified { id, number, .. } = *message;
+                let envelope = message.message.envelope.clone();
                 let has_payload = message.payload.is_none() && Envelope::claims_detached(&envelope);
                 let payload = has_payload.then(|| message.message.content.clone());
+
                 let is_new = self.take(*message, Bytes::new(), Arrival::Response(task));
-                payload.iter().for_each(|content| self.cache_payload(id, number, content));
-                let is_repair = is_new.then(|| !self.delivery.replica().is_replayed(&id, number))?;
+                if let Some(content) = &payload {
+                    self.cache_payload(id, number, content);
+                }
+                if !is_new {
+                    return None;
+                }
+
+                let is_repair = !self.delivery.replica().is_replayed(&id, number);
                 self.delivery.gate.counters.repaired.add(is_repair.into());
                 return Some(envelope);
             }

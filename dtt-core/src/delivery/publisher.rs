@@ -54,21 +54,18 @@ impl Publisher {
         log: Option<Arc<Log>>,
         membership: Arc<Membership>,
     ) -> Self {
-        let (topic, signed, id) = (gate.topic, !config.unsigned_messages(), key.verifying_key().to_bytes());
+        let topic = gate.topic;
+        let signed = !config.unsigned_messages();
+        let id = key.verifying_key().to_bytes();
         let session = least_session(unix_ms(), log.as_ref().and_then(|log| log.last_session(&id)));
         let author = Author::new(topic, key.clone(), signed, session, earlier);
         let own = SessionId { author: id, session: author.session(), signed };
+
+        let replica = Replica::new(topic, key.clone(), own, config, log.clone().map(|log| log as _));
+        let delivery = Delivery::new(replica, log, gate, &key, config.delivery(), membership).into();
         let overhead = if signed { Envelope::OVERHEAD } else { Envelope::UNSIGNED_OVERHEAD };
         Self {
-            delivery: Delivery::new(
-                Replica::new(topic, key.clone(), own, config, log.clone().map(|log| log as _)),
-                log,
-                gate,
-                &key,
-                config.delivery(),
-                membership,
-            )
-            .into(),
+            delivery,
             topic,
             key,
             own,
@@ -138,11 +135,14 @@ impl Publisher {
         let mut author = self.author.lock().unpoisoned();
         self.delivery.sign_drafts();
         self.renew_session(&mut author);
-        let (session, number) = (author.session(), author.next());
+
+        let session = author.session();
+        let number = author.next();
         let message = match payload {
             Some(payload) => author.say_detached(&payload, unix_ms()),
             None => author.say(content, unix_ms(), neighbors_only),
         };
+
         if !neighbors_only {
             let stored = Stored::new(&message, content, false);
             if let Some(log) = &self.delivery.log {
@@ -158,7 +158,8 @@ impl Publisher {
     fn defer(&self, batcher: &Batcher, content: Bytes, permit: Permit<'_>) -> (Bytes, (u64, u64)) {
         let mut author = self.author.lock().unpoisoned();
         self.renew_session(&mut author);
-        let (head, delivery) = (author.draft(unix_ms()), self.delivery.clone());
+        let head = author.draft(unix_ms());
+        let delivery = self.delivery.clone();
         batcher.push(head, content);
         // The replica has to know of a new session before a Have can tell of a conflict again.
         if head.number == 0 {
@@ -171,7 +172,8 @@ impl Publisher {
     /// Begins another session if a peer has other messages under this one's numbers, as after a restored snapshot, or if another process
     /// has published with this log meanwhile. Otherwise members would drop the next messages, or get them out of order.
     fn renew_session(&self, author: &mut Author) {
-        let (log, id) = (self.delivery.log.as_ref(), &self.own.author);
+        let log = self.delivery.log.as_ref();
+        let id = &self.own.author;
         let is_superseded = log.is_some_and(|log| log.take_reopened() && log.last_session(id) > Some(author.session()));
         if self.delivery.replica().take_conflict() || is_superseded {
             probe::reached("session_renewed");

@@ -97,18 +97,22 @@ impl Delivery {
             for (id, numbers) in &mut wanted {
                 let durable = numbers.within(&replica.store().durable(id));
                 *numbers = numbers.without(&durable);
-                logged.extend((!durable.is_empty()).then_some((*id, durable)));
+                if !durable.is_empty() {
+                    logged.insert(*id, durable);
+                }
             }
             let retained = replica.read_backlog(&peer, &mut wanted);
             replica.correct_offers(&peer, &wanted);
             (retained, replica.store().memory.read(&wanted))
         };
         self.credit();
+
         // The peer gets a large payload faster from several members at once.
         let (whole, detached): (Vec<_>, Vec<_>) =
             retained.into_iter().partition(|it| it.payload.as_ref().is_none_or(|payload| payload.len() <= MAX_PUSH));
         cached.extend(detached.into_iter().map(|it| it.envelope));
         cached.retain(|envelope| self.may_offer(envelope));
+
         let this = self.clone();
         let frames =
             move |message: Stored| if this.may_offer(&message.envelope) { frames(message) } else { Vec::new() };

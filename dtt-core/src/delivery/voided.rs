@@ -40,7 +40,11 @@ impl Delivery {
     pub(crate) async fn find_voided(&self, author: PeerId) {
         let mut batches = self.held_of(author).await;
         while let Some(Some(envelopes)) = batches.next().await {
-            self.update(|replica| envelopes.iter().for_each(|envelope| self.classify(replica, envelope)));
+            self.update(|replica| {
+                for envelope in &envelopes {
+                    self.classify(replica, envelope);
+                }
+            });
         }
     }
 
@@ -69,9 +73,10 @@ impl Delivery {
         author: PeerId,
         take: impl Fn(&[u8]),
     ) -> Result<(), StreamError> {
-        let mut frames = match peer == control.id() {
-            true => self.clone().voided(peer, author).map(|frame| frame.ok_or(StreamError::Ended)).boxed(),
-            false => control.call(peer, &GetVoided { author }, None).await?.boxed(),
+        let mut frames = if peer == control.id() {
+            self.clone().voided(peer, author).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
+        } else {
+            control.call(peer, &GetVoided { author }, None).await?.boxed()
         };
         while let Some(frame) = frames.next().await {
             let Envelopes(batch) = Envelopes::from_bytes(&frame?).ok_or(StreamError::Malformed)?;
@@ -103,15 +108,18 @@ impl Delivery {
     /// Drops the Haves and the offers that can only lead to refusals. Returns the sessions of which a keeper has voided messages, each with
     /// the number after the last one.
     pub(super) fn screen(&self, haves: &mut Vec<Have>, is_keeper: bool) -> Vec<(SessionId, u64)> {
-        let (Some(authors), mut voided) = (&self.gate.authors, Vec::new()) else { return Vec::new() };
+        let Some(authors) = &self.gate.authors else { return Vec::new() };
+
+        let mut voided = Vec::new();
         haves.retain_mut(|have| {
             let standing = authors.standing(&have.id.author);
             if let Standing::Removed { has_manifest } = standing {
                 if !has_manifest {
                     have.held = Ranges::default();
                 }
-                let end = have.confirmed.without(&have.held).end().filter(|_| is_keeper);
-                voided.extend(end.map(|end| (have.id, end)));
+                if is_keeper && let Some(end) = have.confirmed.without(&have.held).end() {
+                    voided.push((have.id, end));
+                }
             }
             standing != Standing::NoWriter
         });

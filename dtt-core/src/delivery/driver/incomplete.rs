@@ -58,7 +58,9 @@ impl DeliveryDriver {
         let most = self.incomplete_of.iter().map(|(author, count)| (*count, *author)).max();
         let Some((_, author)) = most.filter(|(count, _)| *count > waiting + 1) else { return false };
         let last = self.incomplete.iter().rev().find(|(_, (incomplete, _))| incomplete.id.author == author);
-        last.map(|(number, _)| *number).into_iter().for_each(|last| self.end_fetch(last, Err(Stop::Failed)));
+        if let Some((&serial, _)) = last {
+            self.end_fetch(serial, Err(Stop::Failed));
+        }
         true
     }
 
@@ -70,6 +72,7 @@ impl DeliveryDriver {
         if waiting >= MAX_WAITING_OF_ONE || !has_room {
             return self.fetched(incomplete, Err(Stop::Failed));
         }
+
         let source = *incomplete.message.delivered_from.as_bytes();
         let serial = self.fetches;
         self.fetches += 1;
@@ -79,7 +82,10 @@ impl DeliveryDriver {
         if self.delivery.membership.is_paused() {
             return;
         }
-        let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
+
+        let delivery = self.delivery.clone();
+        let control = self.control.clone();
+        let dht = self.dht.clone();
         let fetch = async move {
             let control = &control;
             let received = &delivery.received_bytes;

@@ -403,13 +403,15 @@ impl Checker {
 
     /// A live subscriber is owed what others publish after its join.
     fn live_accounts_for(&self, at: usize, message: &MessageId) -> bool {
-        let (process, published) = (self.process(at), self.published[message]);
+        let process = self.process(at);
+        let published = self.published[message];
         published.author == at || published.at <= process.started || process.live.accounts_for(message)
     }
 
     /// The history has what others published before the join. Only a history that is long enough for all messages is checked.
     fn history_accounts_for(&self, at: usize, message: &MessageId) -> bool {
-        let (process, published) = (self.process(at), self.published[message]);
+        let process = self.process(at);
+        let published = self.published[message];
         let is_whole = self.nodes[at].profile.history >= self.published.len();
         !is_whole || published.author == at || published.at >= process.started || process.live.accounts_for(message)
     }

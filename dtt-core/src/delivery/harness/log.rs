@@ -220,7 +220,8 @@ impl LogIndex for MemoryLog {
 
     fn append_message(&self, message: Stored, age: Millis) {
         let state = &mut *self.lock();
-        let (published, horizon) = (state.unix_ms - age, state.coverage.horizon(state.unix_ms));
+        let published = state.unix_ms - age;
+        let horizon = state.coverage.horizon(state.unix_ms);
         if let Some(id) = state.held.refuse_forgotten(&message, published, horizon) {
             state.pending.push((Event::Lagged, Bytes::new()));
             state.changed.insert(id);

@@ -84,6 +84,7 @@ impl Member {
         let earlier = log.as_ref().and_then(|log| log.last_session(&author));
         let session = earlier.map_or(0, |earlier| earlier.saturating_add(1)).max(ms(now.unix) as u64);
         let own = SessionId { author, session, signed: true };
+
         let mut member = Self {
             disk_delay: Duration::from_millis(5),
             loses_payloads: false,
@@ -295,6 +296,7 @@ impl Member {
             self.poll_feeds();
             let outputs = self.replica.take_outputs(usize::MAX);
             self.effects.extend(outputs.filter_map(event_of).map(Effect::Live));
+
             let actions = self.replica.take_actions();
             if actions.is_empty() {
                 break;
@@ -318,6 +320,7 @@ impl Member {
                 }
             }
         }
+
         if self.log.as_ref().is_some_and(|log| log.has_work()) {
             self.commit_at.get_or_insert(self.now.mono + self.disk_delay);
         }

@@ -96,6 +96,7 @@ pub(super) fn verified(from: &PeerId, envelope: Bytes) -> Option<Verified> {
         return None;
     }
     let payload = if head.detached { Some(Detached::from_bytes(&content)?) } else { None };
+
     let message = Message {
         content,
         origin: None,

@@ -35,6 +35,7 @@ pub fn play(bytes: &[u8], may_lie: bool, trace: &mut dyn FnMut(std::fmt::Argumen
             swarm.link(at, other);
         }
     }
+
     for _ in 0..MAX_STEPS {
         if input.0.is_empty() || swarm.now > MAX_TIME {
             break;
@@ -45,6 +46,7 @@ pub fn play(bytes: &[u8], may_lie: bool, trace: &mut dyn FnMut(std::fmt::Argumen
         step.take(&mut swarm, at, input);
         swarm.wait(input.pick(&[0, 0, 3, 30, 150, 600]));
     }
+
     trace(format_args!("{} ms: all faults end", swarm.now));
     end(&mut swarm);
     swarm.checker.tally
@@ -120,7 +122,11 @@ impl Step {
 
     fn take(self, swarm: &mut Swarm, at: usize, input: &mut Input) {
         match self {
-            Self::Publish(count, size) => (0..count).for_each(|_| _ = swarm.publish(at, size)),
+            Self::Publish(count, size) => {
+                for _ in 0..count {
+                    _ = swarm.publish(at, size);
+                }
+            }
             Self::Wait(time) => swarm.wait(time),
             Self::Link(other) => swarm.link(at, other),
             Self::Unlink(other) => swarm.unlink(at, other),
@@ -162,11 +168,13 @@ fn end(swarm: &mut Swarm) {
         });
         swarm.link(at, at.saturating_sub(1));
     }
+
     swarm.wait(SETTLING);
     swarm.checker.check_end(swarm.now);
     if swarm.checker.has_faulty_member {
         return;
     }
+
     let last: Vec<_> = members.map(|at| swarm.publish(at, SMALL).expect("no backpressure is left")).collect();
     // A gap that rested on claims alone is waited for once more when a later message proves it.
     swarm.wait(15_000);

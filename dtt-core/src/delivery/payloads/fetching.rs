@@ -95,9 +95,11 @@ struct Violation(&'static str);
 impl Plan {
     /// The piece that a member is asked for next: the rarest one that nobody was asked for, or else one that is late.
     fn choose(&self, peer: PeerId, offers: &Offers, parts: &Parts) -> Option<usize> {
-        let (count, next) = (offers.pieces.len(), offers.next?);
+        let count = offers.pieces.len();
+        let next = offers.next?;
         let is_lacking = |number: &usize| offers.pieces[*number] == Offer::Has && parts.pieces[*number].is_none();
         let mut lacking = (0..count).map(|index| (next + index) % count).filter(is_lacking);
+
         let is_new = |number: &usize| self.requested[*number].is_none();
         let first_timeout = self.took * 2 + timers::PIECE_GRACE;
         let timeouts = Backoff::exponential(first_timeout, timers::LATE_PIECE_FACTOR, timers::PIECE_TIMEOUT);
@@ -105,6 +107,7 @@ impl Plan {
             self.requested[*number]
                 .is_some_and(|last| last.peer != peer && last.at.elapsed() > timeouts.delay(last.late_before))
         };
+
         let rarest = lacking.clone().filter(is_new).min_by_key(|number| self.offers[*number]);
         rarest.or_else(|| lacking.find(is_late))
     }
@@ -133,7 +136,8 @@ where
 
     /// Runs until the whole payload has arrived, or the scheduler stops it.
     pub(super) async fn run(&self, providers: impl Fn(&Progress) -> Result<Vec<Provider>, Stop>) -> Result<(), Stop> {
-        let (mut responses, mut busy) = (FuturesUnordered::new(), Vec::new());
+        let mut responses = FuturesUnordered::new();
+        let mut busy = Vec::new();
         let mut parts = self.payload.parts.subscribe();
         loop {
             let providers = providers(&self.progress())?;
@@ -142,13 +146,15 @@ where
                 busy.push(provider.peer);
                 responses.push(self.get_from(provider));
             }
+
             let is_whole = async { parts.wait_for(Parts::are_whole).await.is_ok() };
             tokio::select! {
                 biased;
                 true = is_whole => return Ok(()),
                 Some(peer) = responses.next() => {
-                    let index = busy.iter().position(|busy| *busy == peer);
-                    index.map(|index| busy.swap_remove(index));
+                    if let Some(index) = busy.iter().position(|busy| *busy == peer) {
+                        busy.swap_remove(index);
+                    }
                 }
                 () = sleep(timers::TICK) => {}
             }
@@ -156,7 +162,8 @@ where
     }
 
     fn progress(&self) -> Progress {
-        let (plan, parts) = (self.plan(), self.payload.parts.borrow());
+        let plan = self.plan();
+        let parts = self.payload.parts.borrow();
         Progress {
             idle: plan.last_piece.elapsed(),
             has_hashes: !parts.hashes.is_empty(),
@@ -191,6 +198,7 @@ where
             offers.pieces.fill(Offer::Has);
             offers.next = Some(0);
         }
+
         let pause = match self.download(provider, &mut offers).await {
             Ok(()) => timers::FETCH_BACKOFF,
             Err(Violation(reason)) => {
@@ -202,6 +210,7 @@ where
                 timers::BAD_PIECE_BACKOFF
             }
         };
+
         let mut plan = self.plan();
         plan.presumed_offers -= u32::from(is_presumed);
         for (number, offer) in offers.pieces.into_iter().enumerate() {
@@ -221,20 +230,25 @@ where
             self.offered(offers, all)?;
         }
         let mut awaited = self.want(peer, offers, 0, &wants);
+
         let Some(mut response) = (self.request)(peer, more).await else { return Ok(()) };
         let Some(hashes) = response.next().await else {
-            self.plan().refused.extend(is_holder.then_some(peer));
+            if is_holder {
+                self.plan().refused.insert(peer);
+            }
             return Ok(());
         };
         self.plan().refused.remove(&peer);
         if !self.payload.payload.has_hashes(&hashes) {
             return Err(Violation("wrong hashes"));
         }
+
         self.payload.parts.send_if_modified(|parts| {
             let is_first = parts.hashes.is_empty();
             parts.hashes = hashes.clone();
             is_first
         });
+
         loop {
             awaited += self.want(peer, offers, awaited, &wants);
             tokio::select! {
@@ -283,9 +297,12 @@ where
 
     /// Fills the peer's pipeline. Returns the number of pieces requested.
     fn want(&self, peer: PeerId, offers: &mut Offers, awaited: usize, wants: &mpsc::UnboundedSender<Bytes>) -> usize {
-        let (mut plan, parts, mut numbers) = (self.plan(), self.payload.parts.borrow(), Vec::new());
+        let mut plan = self.plan();
+        let parts = self.payload.parts.borrow();
         let grows = plan.has_one_source && plan.took < timers::PIECE_GRACE;
         let depth = MAX_PIPELINE_DEPTH.min(PIPELINE_DEPTH + if grows { parts.received.len() } else { 0 });
+
+        let mut numbers = Vec::new();
         while awaited + numbers.len() / 4 < depth {
             let Some(number) = plan.choose(peer, offers, &parts) else { break };
             offers.pieces[number] = Offer::Wanted;
@@ -294,6 +311,7 @@ where
             plan.requested[number] = Some(PieceRequest { peer, at: Instant::now(), late_before });
             numbers.extend_from_slice(&(number as u32).to_le_bytes());
         }
+
         let count = numbers.len() / 4;
         if count > 0 {
             // The reader of the response notices if the stream has ended.
@@ -307,16 +325,19 @@ where
         let (number, piece) = match Part::from_bytes(frame).ok_or(Violation("malformed frame"))? {
             Part::Piece(number, piece) => (number as usize, piece),
             Part::Offers(numbers) => {
-                return self.offered(offers, numbers.into_iter().map(|number| number as usize)).map(|()| false);
+                self.offered(offers, numbers.into_iter().map(|number| number as usize))?;
+                return Ok(false);
             }
         };
         let offer = *offers.pieces.get(number).ok_or(Violation("piece out of range"))?;
         if offer != Offer::Wanted || !self.payload.payload.has_piece(hashes, number, &piece) {
             return Err(Violation("unrequested or corrupt piece"));
         }
+
         offers.pieces[number] = Offer::Sent;
         if self.payload.parts.send_if_modified(|parts| parts.add(number, piece)) {
-            let (mut plan, now) = (self.plan(), Instant::now());
+            let mut plan = self.plan();
+            let now = Instant::now();
             plan.took =
                 plan.requested[number].map_or(timers::PIECE_GRACE, |last| now - last.at).min(timers::MAX_PIECE_TIME);
             plan.last_piece = now;

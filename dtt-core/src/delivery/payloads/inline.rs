@@ -38,7 +38,8 @@ fn offset(payload: &Detached, piece: u64) -> usize {
 
 /// A message in frames of at most `max_frame` bytes.
 pub(crate) fn frames(message: Stored, max_frame: usize, partials: &[Begun]) -> Vec<Bytes> {
-    let (payload, mut frames) = (message.detached(), vec![message.envelope]);
+    let payload = message.detached();
+    let mut frames = vec![message.envelope];
     let Some((payload, content)) = payload.zip(message.payload) else { return frames };
     for (first, end) in lacking(&payload, partials).iter() {
         let end = offset(&payload, end).min(content.len());
@@ -59,9 +60,13 @@ pub(crate) async fn read(
     if payload.length > MAX_PAYLOAD {
         return Transfer::Wrong;
     }
+
     let lacking = lacking(payload, partials);
-    let (is_accepted, is_resumed) = (payload.length <= limit as u64, lacking.count() < payload.pieces());
-    let (parts, mut has_progress) = (watch::Sender::new(Parts::none(payload)), false);
+    let is_accepted = payload.length <= limit as u64;
+    let is_resumed = lacking.count() < payload.pieces();
+
+    let parts = watch::Sender::new(Parts::none(payload));
+    let mut has_progress = false;
     let transfer = async {
         let mut buffer = BytesMut::new();
         for number in lacking.iter().flat_map(|(first, end)| first..end) {
@@ -71,19 +76,26 @@ pub(crate) async fn read(
                 buffer.extend_from_slice(&frame);
             }
             let piece = buffer.split_to(length).freeze();
-            has_progress |= is_accepted && parts.send_if_modified(|parts| parts.add(number as usize, piece));
+            if is_accepted {
+                has_progress |= parts.send_if_modified(|parts| parts.add(number as usize, piece));
+            }
         }
         if let Some(log) = log.filter(|_| is_accepted && is_resumed) {
             resuming::restore(log, payload, &parts, |_, _| true).await;
         }
         true
     };
-    match resuming::run(log, payload, &parts, transfer).await {
-        false if has_progress && log.is_some() && Downloads::keeps_pieces(payload) => return Transfer::Part,
-        false => return Transfer::Wrong,
-        true if !is_accepted => return Transfer::TooLarge,
-        true => parts.send_modify(Parts::join),
+
+    let is_done = resuming::run(log, payload, &parts, transfer).await;
+    if !is_done {
+        let is_resumable = has_progress && log.is_some() && Downloads::keeps_pieces(payload);
+        return if is_resumable { Transfer::Part } else { Transfer::Wrong };
     }
+    if !is_accepted {
+        return Transfer::TooLarge;
+    }
+
+    parts.send_modify(Parts::join);
     let content = parts.borrow().whole.clone();
     match content.filter(|content| Detached::of(content).0 == *payload) {
         Some(content) => Transfer::Whole(content),

@@ -188,9 +188,11 @@ impl Payloads {
         if wanted.length > self.max as u64 || wanted.length == 0 {
             return Err(Stop::Failed);
         }
+
         let window = self.windows.lock().unpoisoned().get_or_default(id.author);
         let permit = window.acquire(&wanted).await.or(Err(Stop::Failed))?;
         let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.or(Err(Stop::Failed))?;
+
         let begin = Instant::now();
         // Boxed, so that the many futures that wait for a permit stay small.
         let fetch = Box::pin(async {
@@ -203,6 +205,7 @@ impl Payloads {
             // Several messages may have the same content.
             window.download(wanted).get_or_try_init(|| self.fetch_now(wanted, providers, request)).await.cloned()
         });
+
         let content = fetch.await?;
         window.adapt(permit, begin.elapsed());
         Ok(content)
@@ -220,12 +223,14 @@ impl Payloads {
         if let Some(whole) = parts.whole {
             return Ok(whole);
         }
+
         let parts = watch::Sender::new(Parts { given_up: false, ..parts });
         // Pieces that were served earlier still count against each peer's free quota.
         let served = existing.map(|existing| existing.served).unwrap_or_default();
         let payload = Payload { payload: wanted, parts, served };
         self.keep(payload.clone());
         let given_up = GiveUp(self, &payload);
+
         let fetching = Fetching::new(&payload, request);
         let mut result = Err(Stop::Failed);
         let transfer = async {
@@ -234,6 +239,7 @@ impl Payloads {
         };
         resuming::run(self.log.as_ref(), &wanted, &payload.parts, transfer).await;
         result?;
+
         std::mem::forget(given_up);
         self.fetched.add(1);
         payload.parts.send_modify(Parts::join);

@@ -85,7 +85,8 @@ impl Parts {
     }
 
     pub(super) fn all(hashes: Vec<u8>, whole: &Bytes) -> Self {
-        let (pieces, whole) = (cut(whole), Some(whole.clone()));
+        let pieces = cut(whole);
+        let whole = Some(whole.clone());
         Self { hashes: hashes.into(), received: (0..pieces.len() as u32).collect(), pieces, whole, given_up: false }
     }
 
@@ -104,9 +105,12 @@ impl Parts {
     /// Concatenates the pieces.
     pub(super) fn join(&mut self) {
         let mut whole = BytesMut::with_capacity(self.pieces.iter().flatten().map(Bytes::len).sum());
-        self.pieces.iter().flatten().for_each(|piece| whole.extend_from_slice(piece));
+        for piece in self.pieces.iter().flatten() {
+            whole.extend_from_slice(piece);
+        }
         let whole = whole.freeze();
-        (self.pieces, self.whole) = (cut(&whole), Some(whole));
+        self.pieces = cut(&whole);
+        self.whole = Some(whole);
     }
 }
 

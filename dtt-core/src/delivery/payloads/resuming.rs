@@ -23,12 +23,17 @@ pub(super) async fn run(
     transfer: impl Future<Output = bool>,
 ) -> bool {
     let Some(log) = log.filter(|_| Downloads::keeps_pieces(payload)) else { return transfer.await };
-    let (ended, mut changes, mut stored) = (CancellationToken::new(), parts.subscribe(), 0);
+
+    let ended = CancellationToken::new();
+    let mut changes = parts.subscribe();
+    let mut stored = 0;
     let take = |stored: &mut usize| {
         let parts = parts.borrow();
-        let new = &parts.received[std::mem::replace(stored, parts.received.len())..];
+        let new = &parts.received[*stored..];
+        *stored = parts.received.len();
         new.iter().filter_map(|it| Some((u64::from(*it), parts.pieces[*it as usize].clone()?))).collect()
     };
+
     let transfer = async {
         let _ends = ended.clone().drop_guard();
         transfer.await
@@ -40,6 +45,7 @@ pub(super) async fn run(
             restore(log, payload, parts, |number, piece| payload.has_piece(&hashes, number, piece)).await;
         }
     };
+
     let store = async {
         loop {
             let batch = async {
@@ -51,6 +57,7 @@ pub(super) async fn run(
             log.downloads().keep_pieces(payload, take(&mut stored)).await;
         }
     };
+
     let (is_done, (), ()) = tokio::join!(transfer, verify_stored, store);
     if is_done {
         log.downloads().forget_pieces(payload).await;

@@ -60,13 +60,15 @@ impl Serving {
         allows: Box<dyn FnMut(usize) -> bool + Send>,
         members: Arc<Counter>,
     ) -> Option<Self> {
-        let (mut offset, mut is_free) = (0.0, false);
+        let mut offset = 0.0;
+        let mut is_free = false;
         payload.served.send_modify(|served| {
             offset = served.total as f64 * GOLDEN_RATIO % 1.0;
             is_free = served.begin(peer);
         });
-        let (parts, wanted) = (payload.parts.subscribe(), vec![false; payload.payload.pieces() as usize]);
-        let (has_hashes, advertised, queue) = (false, 0, VecDeque::new());
+
+        let parts = payload.parts.subscribe();
+        let wanted = vec![false; payload.payload.pieces() as usize];
         let deadline = Instant::now() + payload.transfer_timeout();
         let mut serving = Self {
             payload,
@@ -77,11 +79,11 @@ impl Serving {
             is_free,
             members,
             deadline,
-            has_hashes,
+            has_hashes: false,
             offset,
-            advertised,
+            advertised: 0,
             wanted,
-            queue,
+            queue: VecDeque::new(),
         };
         (is_free || (serving.allows)(REQUEST_COST)).then_some(serving)
     }
@@ -95,6 +97,7 @@ impl Serving {
             while let Some(more) = self.more.next().now_or_never() {
                 self.want(more)?;
             }
+
             if let Some((frame, piece)) = self.frame() {
                 if !self.is_within_quota(piece) && !(self.allows)(frame.len()) {
                     return None;
@@ -104,6 +107,7 @@ impl Serving {
                 }
                 return Some(frame);
             }
+
             if self.parts.borrow().given_up {
                 return None;
             }

@@ -168,6 +168,7 @@ impl Member {
                 if !sessions.get_mut(&message.id).is_some_and(|numbers| numbers.remove(message.number)) {
                     return Some(());
                 }
+
                 if let Some(payload) = message.payload.filter(|it| *has_payloads && it.length <= self.max_payload) {
                     message = message.complete(packet::content_of(&payload));
                 }
