@@ -38,19 +38,25 @@ impl Values {
         loop {
             let changed = self.changed.notified();
             let present = self.read(Machine::links_revision);
-            if std::mem::replace(&mut revision, present) != present {
+            if revision != present {
+                revision = present;
                 let links = self.read(|machine| BTreeSet::from_iter(machine.links()));
                 tasks.retain(|link, _| links.contains(link));
                 for link in links {
                     tasks.entry(link).or_insert_with(|| self.spawn(link, &control));
                 }
             }
-            flush = flush.or_else(|| self.read(Machine::flush_due).map(|serial| self.flush(serial).boxed()));
+            if flush.is_none() {
+                flush = self.read(Machine::flush_due).map(|serial| self.flush(serial).boxed());
+            }
+
             tokio::select! {
                 biased;
                 Some(flushed) = OptionFuture::from(flush.as_mut()) => {
                     flush = None;
-                    flushed.into_iter().for_each(|serial| self.update(|machine| machine.flushed(serial)));
+                    if let Some(serial) = flushed {
+                        self.update(|machine| machine.flushed(serial));
+                    }
                 }
                 Ok(()) = link_table.changed() => self.follow_links(),
                 Some(Ok(())) = OptionFuture::from(log_status.as_mut().map(watch::Receiver::changed)) => self.follow_log(),

@@ -63,9 +63,12 @@ impl Values {
         take: impl Fn(&[u8]),
     ) -> Result<(), StreamError> {
         if peer == control.id() {
-            self.voided_of(author).iter().for_each(|record| take(record.bytes()));
+            for record in &self.voided_of(author) {
+                take(record.bytes());
+            }
             return Ok(());
         }
+
         let mut frames = control.call(peer, &GetVoidedValues { author }, None).await?;
         while let Some(frame) = frames.next().await {
             let records = match frame.map(|frame| Update::from_bytes(&frame)) {
@@ -75,11 +78,14 @@ impl Values {
                 Err(error) if error.is_reset() => return Ok(()),
                 Err(error) => return Err(error),
             };
+
             verify(self.delivery.gate.topic, &records).await?;
             if records.iter().any(|record| record.author() != author) {
                 return Err(StreamError::Refused("the removed key has not signed it"));
             }
-            records.iter().for_each(|record| take(record.bytes()));
+            for record in &records {
+                take(record.bytes());
+            }
         }
         Ok(())
     }

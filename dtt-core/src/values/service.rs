@@ -7,7 +7,6 @@ use std::{
         Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
     },
-    task::Waker,
     time::Duration,
 };
 
@@ -77,16 +76,19 @@ impl Values {
         let is_leaf = config.delivery().publish_only();
         // The options have been validated.
         let filters: Vec<Filter> = config.values().keys().iter().flat_map(|text| Filter::parse(text)).collect();
-        let interest = match is_leaf {
-            false => Interest::All,
-            true if filters.is_empty() => Interest::OwnKeys,
-            true => Interest::Filtered(filters),
+        let interest = if !is_leaf {
+            Interest::All
+        } else if filters.is_empty() {
+            Interest::OwnKeys
+        } else {
+            Interest::Filtered(filters)
         };
         let role = match delivery.log {
             _ if is_leaf => Role::Passive,
             Some(_) => Role::Keeper,
             None => Role::Member,
         };
+
         let machine = Machine::new(config.values().size() as u64, role, interest);
         let state = State { machine, watches: Watches::default(), wakeups: BTreeMap::new() }.into();
         let values = Self {
@@ -126,7 +128,10 @@ impl Values {
             }
             (result, is_changed)
         };
-        readers.into_iter().for_each(Waker::wake);
+
+        for reader in readers {
+            reader.wake();
+        }
         for task in tasks {
             task.notify_one();
         }
@@ -201,7 +206,9 @@ impl Values {
     pub(crate) fn close(&self) {
         self.closed.cancel();
         let readers = self.lock().watches.close();
-        readers.into_iter().for_each(Waker::wake);
+        for reader in readers {
+            reader.wake();
+        }
     }
 
     // Reading

@@ -54,7 +54,10 @@ impl ValueWatch {
 
     /// Ends the watch. Values that are waiting can still be read.
     pub fn close(&self) {
-        self.queue.change(|state| state.is_closed = true).into_iter().for_each(Waker::wake);
+        let readers = self.queue.change(|state| state.is_closed = true);
+        for reader in readers {
+            reader.wake();
+        }
     }
 
     /// Whether the watch has ended, and everything has been read.

@@ -85,6 +85,7 @@ impl Call {
             Goal::Sync => {
                 let state = |write: &Write| judge(&evidence.about(*write), Quorum::Named);
                 while self.writes.pop_if(|write| state(write) == State::Stored).is_some() {}
+
                 let mut answer = Answer::Done;
                 // The last write is acknowledged last, so a call that has to wait looks at one write.
                 for write in self.writes.iter().rev() {
@@ -103,13 +104,14 @@ impl Call {
             }
             Goal::HandOver => {
                 while self.writes.pop_if(|write| evidence.about(*write).is_delivered()).is_some() {}
+                if self.writes.is_empty() {
+                    return Some(Answer::Done);
+                }
+
                 let may_take =
                     |link: &Link| link.is_pending() || link.would_take(Role::Keeper) || link.would_take(Role::Member);
-                match self.writes.is_empty() {
-                    true => Some(Answer::Done),
-                    false if evidence.links.values().any(|link| link.is_neighbor && may_take(link)) => None,
-                    false => Some(Answer::Stranded),
-                }
+                let has_taker = evidence.links.values().any(|link| link.is_neighbor && may_take(link));
+                if has_taker { None } else { Some(Answer::Stranded) }
             }
         }
     }

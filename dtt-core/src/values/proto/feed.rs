@@ -100,6 +100,7 @@ impl Feed {
             }
             Request::Reconcile(_) | Request::Want(_) | Request::Refresh => return false,
         }
+
         let limit = MAX_AWAITED + table.records().len();
         self.awaited.len() + self.unacknowledged.len() <= limit && self.tracked.len() <= limit
     }
@@ -160,6 +161,7 @@ impl Feed {
     /// Adds the next frames of each queue, so that none starves another.
     pub(super) fn next_updates(&mut self, table: &Table, updates: &mut Vec<Update>) {
         self.next_changes(table, updates);
+
         if let Some(wanted) = &mut self.wanted {
             updates.extend(next_frame(wanted, Form::Whole, table));
             if wanted.is_empty() {
@@ -167,6 +169,7 @@ impl Feed {
                 updates.push(Update::Answered);
             }
         }
+
         self.round = match std::mem::replace(&mut self.round, Round::Idle) {
             Round::DigestsDue(reconciler) => {
                 updates.push(Update::Digests(reconciler.digests()));

@@ -272,6 +272,7 @@ impl OpenWatch {
         if self.want.is_some() {
             return None;
         }
+
         let is_due = |key: &KeyHash, offer: &mut Offer| {
             let write = (*key, offer.rank);
             table.covers(&write) || !is_coming(&write)
@@ -292,6 +293,7 @@ impl OpenWatch {
                 break;
             }
         }
+
         for bytes in declined {
             self.note_declined(bytes);
         }

@@ -436,6 +436,7 @@ impl Machine {
             self.effects.push(Effect::Put(ValueRow { record: record.clone(), state: RowState::Voided }));
             self.keep_voided(record);
         }
+
         let accepted: Vec<Record> = self.voided.values().filter(|record| is_accepted(record)).cloned().collect();
         for record in accepted {
             if self.lacks(&record) {
@@ -444,6 +445,7 @@ impl Machine {
                 self.insert(record, Some(Form::Offer), None);
             }
         }
+
         // A peer may have a value that a voided record had displaced, or one that this node has refused.
         self.reconcile_again();
     }

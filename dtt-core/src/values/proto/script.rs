@@ -34,10 +34,14 @@ pub fn play(script: &[u8], may_lie: bool) {
         // The first two relay, whatever the script says.
         swarm.add(ROLES[if at < 2 { at } else { bytes.next().unwrap_or(0) % 3 }], LIMIT);
     }
+
     let mut confirms = Vec::new();
     while let (Some(event), Some(one), Some(other)) = (bytes.next(), bytes.next(), bytes.next()) {
-        let pair @ (at, peer) = (one % size, (one % size + 1 + other % (size - 1)) % size);
+        let at = one % size;
+        let peer = (at + 1 + other % (size - 1)) % size;
+        let pair = (at, peer);
         let before = ranks(&swarm, at);
+
         match event % 32 {
             0..4 => {
                 let content = [None, Some(vec![]), Some(vec![event as u8]), Some(vec![1; 5000])][one / 64].clone();
@@ -60,11 +64,20 @@ pub fn play(script: &[u8], may_lie: bool) {
             12 => _ = swarm.begin_catch_up(at, Some(KEYS[other / 64])),
             13 if may_lie => {
                 let frame = Vec::from_iter(bytes.by_ref().take(other).map(|byte| byte as u8));
-                Update::from_bytes(&frame).into_iter().for_each(|update| swarm.inject_update(pair, update));
-                Request::from_bytes(&frame).into_iter().for_each(|request| swarm.inject_request(pair, request));
+                if let Some(update) = Update::from_bytes(&frame) {
+                    swarm.inject_update(pair, update);
+                }
+                if let Some(request) = Request::from_bytes(&frame) {
+                    swarm.inject_request(pair, request);
+                }
             }
-            _ => (0..=event / 32).for_each(|_| _ = swarm.step(pair)),
+            _ => {
+                for _ in 0..=event / 32 {
+                    swarm.step(pair);
+                }
+            }
         }
+
         assert!(includes(&ranks(&swarm, at), &before), "guarantee 4: a rank falls");
         confirms.retain(|(author, call, (key, rank), stores)| {
             let is_open = swarm.members[*author].machine.answer(*call) != Some(Answer::Done);
@@ -74,6 +87,7 @@ pub fn play(script: &[u8], may_lie: bool) {
             is_open
         });
     }
+
     converge(&mut swarm);
 }
 
@@ -83,11 +97,17 @@ fn converge(swarm: &mut Swarm) {
         swarm.members[at].is_disk_stalled = false;
         swarm.with(at, |machine| machine.follow());
         // A lie may have left a watch waiting, which the driver's timeout would end.
-        (0..size).for_each(|peer| swarm.end((at, peer)));
+        for peer in 0..size {
+            swarm.end((at, peer));
+        }
     }
+
     let held = Vec::from_iter((0..size).map(|at| ranks(swarm, at)));
-    (1..size).for_each(|at| swarm.set_neighbors(at - 1, at, true));
+    for at in 1..size {
+        swarm.set_neighbors(at - 1, at, true);
+    }
     swarm.settle();
+
     for at in 0..size {
         let ranks = ranks(swarm, at);
         assert!(held.iter().all(|held| includes(&ranks, held)), "guarantee 1: member {at} lacks a winner");

@@ -254,14 +254,14 @@ impl Swarm {
         self.with(opener, |_| ());
         let peer = self.members[responder].id;
         let link = self.members[opener].machine.links().find(|link| link.peer == peer);
-        let Some(Stream { link: open, feed, .. }) = self.streams.get(&pair) else {
+        let Some(&Stream { link: open, feed, .. }) = self.streams.get(&pair) else {
             return link.is_some_and(|link| self.open(pair, link));
         };
-        let (open, feed) = (*open, *feed);
         if link != Some(open) {
             self.end(pair);
             return true;
         }
+
         let requests = self.with(opener, |machine| Vec::from_iter(std::iter::from_fn(|| machine.next_request(open))));
         let mut has_moved = self.flush_for_acks(responder);
         let Some(mut stream) = self.streams.remove(&pair) else { return false };
@@ -271,6 +271,7 @@ impl Swarm {
             self.with(responder, |machine| machine.request(feed, request));
             has_moved = true;
         }
+
         let mut is_open = true;
         if stream.updates.is_empty() {
             let updates = self.with(responder, |machine| machine.next_updates(feed));
@@ -282,6 +283,7 @@ impl Swarm {
             is_open = self.take(opener, open, update);
             has_moved = true;
         }
+
         self.streams.insert(pair, stream);
         if !is_open {
             self.end(pair);
@@ -319,9 +321,11 @@ impl Swarm {
             Update::Records(records) => (records, Arrival::Fetched),
             other => return self.with(at, |machine| machine.update(link, other)),
         };
+
         let Member { manifest, clock_us, .. } = &self.members[at];
         let is_accepted = |bytes: Bytes| Record::decode(bytes).filter(|it| !is_void(manifest, it));
-        let (records, clock_us) = (records.into_iter().filter_map(is_accepted).collect(), *clock_us);
+        let records = records.into_iter().filter_map(is_accepted).collect();
+        let clock_us = *clock_us;
         self.with(at, |machine| machine.receive(link, records, arrival, clock_us));
         true
     }

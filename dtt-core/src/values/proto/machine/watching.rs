@@ -102,6 +102,7 @@ impl Machine {
         }
         self.opened_for = Some(wanted.clone());
         self.links_revision += 1;
+
         for open in self.view.links.clone() {
             let link = self.links.get(&open.peer).filter(|link| link.generation == open.generation);
             // The request ends with this node's need, or two keepers would keep each other's links open for good.
