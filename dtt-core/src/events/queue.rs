@@ -103,8 +103,11 @@ impl Drop for Events {
         let left = (std::mem::take(&mut state.events), state.waker.take(), state.history.take());
         let writer = state.writer.take();
         drop(state);
+
         drop(left);
-        writer.into_iter().for_each(Waker::wake);
+        if let Some(writer) = writer {
+            writer.wake();
+        }
     }
 }
 
@@ -215,7 +218,9 @@ impl Queue {
 
         let wakers = [state.waker.take(), state.writer.take()];
         drop(state);
-        wakers.into_iter().flatten().for_each(Waker::wake);
+        for waker in wakers.into_iter().flatten() {
+            waker.wake();
+        }
     }
 
     /// Waits until this many events fit, or the queue is empty. Returns false if it is closed.
@@ -379,7 +384,9 @@ impl State {
             self.keeps_up = true;
             self.coalesced = 0;
             // Safe under the lock: the producer is an engine task, so waking it runs no application code.
-            self.writer.take().into_iter().for_each(Waker::wake);
+            if let Some(writer) = self.writer.take() {
+                writer.wake();
+            }
         }
         match event {
             Some(Event::Gap(Gap { author, first, count, .. })) if !self.has_gaps => {

@@ -1,9 +1,6 @@
 //! A topic's subscribers, and the state that a new one begins with.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard},
-    task::Waker,
-};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::{Notify, watch};
 
@@ -113,9 +110,12 @@ impl Subscribers {
                 _ => {}
             }
         }
+
         let wakers: Vec<_> = inner.subscribers.iter().filter_map(|queue| queue.push(events)).collect();
         drop(inner);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     /// Whether this many events would make a reader miss something although it has kept up so far.
@@ -159,7 +159,9 @@ impl Subscribers {
             self.status.send_replace(Status::Closing);
             std::mem::take(&mut inner.subscribers)
         };
-        queues.iter().for_each(|queue| queue.close());
+        for queue in &queues {
+            queue.close();
+        }
         // Set after the queues have ended: a caller that waits for the end finds every queue closed.
         self.status.send_replace(Status::Closed);
     }
