@@ -140,26 +140,32 @@ impl Database {
         self.has_current_copies.store(schema::has_current_copies(&self.begin_read()?)?, Ordering::Release);
 
         let path = &self.file.path;
-        let (head, origin): (Option<Head>, Option<Origin>) =
-            (self.metadata(schema::HEAD)?, self.metadata(schema::ORIGIN)?);
-        let (head, mut imported) = (head.unwrap_or_default(), Vec::new());
+        let head: Head = self.metadata(schema::HEAD)?.unwrap_or_default();
+        let origin: Option<Origin> = self.metadata(schema::ORIGIN)?;
         let former = origin.as_ref().and_then(|origin| self.former_path(origin));
+
+        let mut imported = Vec::new();
         let Recovered { changes, head, stranded, loss, file } = match format {
             [format::CLOSED | format::CLOSED_WITH_RECORDS] => redo::inspect(path, head)?,
             [format::OPEN] => {
-                former.iter().for_each(|former| fetch(&redo_path(former), &redo_path(path), head.id));
+                if let Some(former) = &former {
+                    fetch(&redo_path(former), &redo_path(path), head.id);
+                }
                 redo::recover(path, head, || self.may_have_records())?
             }
             [format::RELEASED_OPEN, hash @ ..] => {
                 let hash = hash.try_into().or(Err(StoreError::BeyondRepair))?;
                 let (recovered, is_linked) = migration::recover_format_3(path, given, hash)?;
-                imported.extend(is_linked.then(|| redo_path(given)));
+                if is_linked {
+                    imported.push(redo_path(given));
+                }
                 recovered
             }
             _ => return Err(StoreError::unknown_format()),
         };
         let mut found = salvage_stranded(stranded);
         found.extend(self.import_side_files(given, loss, &mut imported)?);
+
         let was_closed = matches!(format, [format::CLOSED | format::CLOSED_WITH_RECORDS]);
         let is_in_same_place = origin == Some(self.origin());
         let start = match file {
@@ -168,6 +174,7 @@ impl Database {
             _ => Start::NeedsCheckpoint,
         };
         debug_assert!(!was_closed || changes.is_empty(), "a closed database has all of its redo log");
+
         let (redo, is_behind) = match start {
             Start::Clean => (None, false),
             Start::Resume(redo) => {
@@ -182,9 +189,12 @@ impl Database {
                 (None, true)
             }
         };
+
         if let Some(former) = former {
             for (topic, id) in self.journal_ids()? {
-                id.into_iter().for_each(|id| fetch(&journal_path(&former, &topic), &journal_path(path, &topic), id));
+                if let Some(id) = id {
+                    fetch(&journal_path(&former, &topic), &journal_path(path, &topic), id);
+                }
             }
         }
         Ok(Commits { head, redo, is_behind, has_origin: origin.is_some(), imported })
@@ -305,19 +315,24 @@ impl Database {
     fn append_or_checkpoint(&self, commits: &mut Commits, change: &Change) -> Result<()> {
         let Some(redo) = &mut commits.redo else { return self.restart(commits, change) };
         let room = probe::limit("redo_bytes", MAX_REDO_BYTES).saturating_sub(redo.len() + redo_records::OVERHEAD);
-        let encoded = (change.least_size() < room).then(|| postcard::to_allocvec(change).ok()).flatten();
+        let encoded = if change.least_size() < room { postcard::to_allocvec(change).ok() } else { None };
         let Some(encoded) = encoded.filter(|encoded| encoded.len() <= room) else {
             return self.commit_durably(commits, |writing| change.apply(writing));
         };
+
         let (head, record) = redo_records::encode(commits.head, &encoded);
         redo.append(&record, true)?;
-        let applied =
-            self.commit(Durability::None, |writing| change.apply(writing).and_then(|()| mark(writing, head, true)));
+
+        let applied = self.commit(Durability::None, |writing| {
+            change.apply(writing)?;
+            mark(writing, head, true)
+        });
         if applied.is_ok() {
             commits.head = head;
         } else {
             // The record does not continue what the database has now.
-            (commits.redo, commits.is_behind) = (None, true);
+            commits.redo = None;
+            commits.is_behind = true;
             // A replaced or damaged file is the better reason.
             self.file.verify()?;
         }
@@ -355,20 +370,29 @@ impl Database {
         let next = |redo: &SideFile| Head { id: redo.id, number: commits.head.number + 1, hash: random::any() };
         let head = commits.redo.as_ref().map_or(commits.head, next);
         commits.has_origin = true;
+
         let committed = self.commit(Durability::Immediate, |writing| {
             let value = work(writing)?;
             let origin = postcard::to_allocvec(&self.origin()).unwrap_or_default();
             writing.open_table(METADATA)?.insert(schema::ORIGIN, &origin[..])?;
-            mark(writing, head, commits.redo.is_some()).map(|()| value)
+            mark(writing, head, commits.redo.is_some())?;
+            Ok(value)
         });
         if committed.is_err() {
             // Nothing says which of the two states is on disk.
-            (commits.redo, commits.is_behind) = (None, true);
+            commits.redo = None;
+            commits.is_behind = true;
         }
         let value = self.file.verify().and(committed)?;
-        (commits.head, commits.is_behind) = (head, false);
-        commits.redo.iter_mut().for_each(SideFile::rewind);
-        commits.imported.drain(..).for_each(|path| disk::remove(&path));
+
+        commits.head = head;
+        commits.is_behind = false;
+        if let Some(redo) = &mut commits.redo {
+            redo.rewind();
+        }
+        for path in commits.imported.drain(..) {
+            disk::remove(&path);
+        }
         Ok(value)
     }
 
@@ -415,10 +439,14 @@ impl Database {
     pub(crate) fn close(&self) -> Result<()> {
         let commits = &mut *self.commits.lock().unpoisoned();
         self.file.verify()?;
-        let (path, topics, journals) = (&self.file.path, self.journal_ids()?, self.salvage_journals(|_| true)?);
+
+        let path = &self.file.path;
+        let topics = self.journal_ids()?;
+        let journals = self.salvage_journals(|_| true)?;
         let mut rows: Vec<RowChange> = journals.iter().map(|(topic, journal)| journal.row(topic)).collect();
         let named = topics.iter().filter(|(_, id)| id.is_some());
         rows.extend(named.map(|(topic, _)| RowChange::of(Kind::Journal, &[topic], None)));
+
         commits.redo = None;
         if commits.has_origin || commits.is_behind || !rows.is_empty() {
             self.commit(Durability::Immediate, |writing| {
@@ -428,6 +456,7 @@ impl Database {
             })?;
             self.file.verify()?;
         }
+
         self.spare_foreign_redo(commits)?;
         for (topic, journal) in &journals {
             if let Salvage::Journal { expected: expected @ Some(_), file } = journal
@@ -436,8 +465,11 @@ impl Database {
                 side_file::set_aside(&journal_path(path, topic), file)?;
             }
         }
+
         let journals = topics.iter().map(|(topic, _)| journal_path(path, topic));
-        commits.imported.drain(..).chain(journals).chain([redo_path(path)]).for_each(|path| disk::remove(&path));
+        for path in commits.imported.drain(..).chain(journals).chain([redo_path(path)]) {
+            disk::remove(&path);
+        }
         Ok(())
     }
 }

@@ -183,7 +183,10 @@ pub(crate) fn hard_link(original: &Path, link: &Path) -> io::Result<()> {
 pub(crate) fn remove(path: &Path) {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
-        return host.identity(path).into_iter().for_each(|_| host.remove(path));
+        if host.identity(path).is_some() {
+            host.remove(path);
+        }
+        return;
     }
     if let Err(error) = unless_absent(fs::remove_file(path)) {
         tracing::debug!(target: "dtt::topic", %error, "cannot delete {}", path.display());

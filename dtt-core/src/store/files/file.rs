@@ -290,11 +290,13 @@ impl File {
                 open.push((process, shared.clone(), [(topic, user.clone())].into()));
                 return Ok((shared, topic));
             };
+
             let topic = shared.with_rebuild(|tables| tables.topic(key))?;
             let Some(other) = topics.get(&topic).cloned() else {
                 topics.insert(topic, user.clone());
                 return Ok((shared.clone(), topic));
             };
+
             let shared = shared.clone();
             let is_taken = |open: &mut OpenFiles| {
                 open.iter().any(|(_, other, topics)| Arc::ptr_eq(other, &shared) && topics.contains_key(&topic))
@@ -321,7 +323,8 @@ impl File {
 
     /// The topics of this process that have the file open.
     pub(crate) fn open_topics(&self) -> Result<HashSet<TopicNumber>> {
-        let (own, open) = (self.shared()?, OPEN.lock().unpoisoned());
+        let own = self.shared()?;
+        let open = OPEN.lock().unpoisoned();
         Ok(open.iter().find(|it| Arc::ptr_eq(&it.1, &own)).map(|it| it.2.keys().copied().collect()).unwrap_or_default())
     }
 

@@ -45,7 +45,9 @@ pub(crate) fn beside_link(given: &Path, canonical: &Path) -> io::Result<Option<V
 /// The access files of an earlier release beside a database, each with its row.
 pub(crate) fn access_files(database: &Path) -> io::Result<Vec<(PathBuf, RowChange)>> {
     let (Some(folder), Some(name)) = (database.parent(), database.file_name()) else { return Ok(Vec::new()) };
-    let (prefix, mut found) = ([name.as_encoded_bytes(), ACCESS_INFIX.as_bytes()].concat(), Vec::new());
+    let prefix = [name.as_encoded_bytes(), ACCESS_INFIX.as_bytes()].concat();
+
+    let mut found = Vec::new();
     for path in disk::list(folder) {
         let name = path.file_name().and_then(|name| name.as_encoded_bytes().strip_prefix(&prefix[..]));
         if let Some(name) = name.and_then(|name| str::from_utf8(name).ok()).filter(|name| is_access_name(name))

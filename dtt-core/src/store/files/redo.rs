@@ -37,12 +37,16 @@ pub(crate) fn recover(database: &Path, head: Head, has_records: impl FnOnce() ->
     let file = disk::read(&path)?;
     let bytes = file.as_deref().unwrap_or_default();
     let replay = redo_records::decode(head, bytes);
+
     if replay.is_newer && has_records() {
         // The database is an older copy, and may lack a removal that these messages follow. Under another id, the file is set aside.
         let head = Head { id: random::any(), ..head };
         return Ok(Recovered { head, loss: Some(loss(&path, "is newer than the log")), ..Recovered::default() });
     }
-    replay.changes.iter().for_each(|_| probe::reached("redo_replayed"));
+
+    for _ in &replay.changes {
+        probe::reached("redo_replayed");
+    }
     let problem = match file {
         None => Some("is missing"),
         Some(_) if frames::id_of(bytes) != Some(head.id) => Some("is damaged, or of another log"),
@@ -54,7 +58,7 @@ pub(crate) fn recover(database: &Path, head: Head, has_records: impl FnOnce() ->
         head: replay.head,
         stranded: replay.stranded.iter().filter_map(|change| postcard::from_bytes(change).ok()).collect(),
         loss: problem.map(|problem| loss(&path, problem)),
-        file: problem.is_none().then(|| SideFile::resume(&path, head.id, &bytes[..replay.end])).transpose()?,
+        file: if problem.is_none() { Some(SideFile::resume(&path, head.id, &bytes[..replay.end])?) } else { None },
     })
 }
 

@@ -318,7 +318,9 @@ pub(crate) fn rows(reading: &ReadTransaction, kind: Kind, prefix: &[&[u8]]) -> R
         Err(TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
         records => records?,
     };
-    let (first, mut found) = (key(&[&[kind as u8], &key(prefix)]), Vec::new());
+
+    let first = key(&[&[kind as u8], &key(prefix)]);
+    let mut found = Vec::new();
     for row in records.range(&first[..]..&prefix_end(&first)[..])? {
         let (key, value) = row?;
         found.push((key.value().to_vec(), value.value().to_vec()));

@@ -62,16 +62,19 @@ pub(crate) fn fetch(from: &Path, to: &Path, id: FileId) -> io::Result<()> {
 impl SideFile {
     /// Makes the file, or empties it. Its name and its header survive a loss of power.
     pub(crate) fn create(path: &Path, id: FileId) -> io::Result<Self> {
-        let (backend, header) = (disk::open_durably(path)?, frames::header(id));
+        let backend = disk::open_durably(path)?;
         if backend.len()? > 0 {
             // Otherwise a loss of power could leave the new id before the old frames, which would pass for another log's file.
             backend.set_len(0)?;
             disk::changed(path);
             backend.sync_data()?;
         }
+
+        let header = frames::header(id);
         backend.write(0, &header)?;
         disk::changed(path);
         backend.sync_data()?;
+
         Ok(Self {
             path: path.to_owned(),
             backend,
@@ -84,9 +87,11 @@ impl SideFile {
 
     /// Goes on after the part of a file that was recovered.
     pub(crate) fn resume(path: &Path, id: FileId, recovered: &[u8]) -> io::Result<Self> {
-        let (backend, end) = (disk::open_durably(path)?, recovered.len());
+        let backend = disk::open_durably(path)?;
         // The last process may have ended between a write and its sync.
         backend.sync_data()?;
+
+        let end = recovered.len();
         let tail = recovered[end.saturating_sub(TAIL)..].to_vec();
         Ok(Self { path: path.to_owned(), backend, identity: disk::identity(path)?, id, end, tail })
     }
@@ -117,7 +122,8 @@ impl SideFile {
 
     /// The next frames overwrite the present ones, which spares the file system's metadata.
     pub(crate) fn rewind(&mut self) {
-        (self.end, self.tail) = (frames::HEADER, frames::header(self.id));
+        self.end = frames::HEADER;
+        self.tail = frames::header(self.id);
     }
 
     pub(crate) fn truncate(&mut self) -> io::Result<()> {

@@ -76,6 +76,7 @@ impl Snapshot {
         // The entry whose parts were all full so far.
         let mut unfinished = None;
         let mut sealed = Vec::new();
+
         for row in self.entries.range(&previous.clone()[..]..)? {
             let (key, part) = row?;
             let key = key.value();
@@ -87,6 +88,7 @@ impl Snapshot {
                 break;
             }
             key.clone_into(&mut previous);
+
             let position = position_of(key);
             if let Some(whole) = unfinished.take_if(|unfinished| *unfinished != position) {
                 if !more(whole, &sealed) {
@@ -94,6 +96,7 @@ impl Snapshot {
                 }
                 sealed.clear();
             }
+
             if previous >= end || schema::part_of(key) * schema::PART_BYTES != sealed.len() {
                 continue;
             }
@@ -106,6 +109,7 @@ impl Snapshot {
                 sealed.clear();
             }
         }
+
         if let Some(whole) = unfinished {
             more(whole, &sealed);
         }
@@ -119,14 +123,17 @@ impl Snapshot {
 
     /// The position of the `count`th entry with at least `size` bytes, counted backwards from `last`, or that of the first one.
     pub(crate) fn count_back(&self, last: u64, count: usize, size: usize) -> Result<Option<u64>> {
-        let (end, mut found, mut left) = (entry_key(&self.topic, last, 0), None, count);
+        let end = entry_key(&self.topic, last, 0);
+        let mut found = None;
+        let mut left = count;
         for row in self.entries.range(&self.topic[..]..=&end[..])?.rev() {
             if left == 0 {
                 break;
             }
             let (key, sealed) = row?;
             if key.value().len() == end.len() && sealed.value().len() >= size {
-                (found, left) = (Some(position_of(key.value())), left - 1);
+                found = Some(position_of(key.value()));
+                left -= 1;
             }
         }
         Ok(found)

@@ -87,9 +87,12 @@ impl Tables {
     /// The number of a topic, which it gets if it has none. The row with its name is not authenticated. If that row were trusted, one wrong
     /// bit would make the topic look new, so the number whose progress the topic's key opens comes first.
     pub(crate) fn topic(&self, log_key: &LogKey) -> Result<TopicNumber> {
-        let (name, reading) = (log_key.name(), self.database.begin_read()?);
+        let name = log_key.name();
+        let reading = self.database.begin_read()?;
         let named = reading.open_table(TOPICS)?.get(&name[..])?.and_then(|it| it.value().try_into().ok());
-        let (metadata, progress) = (reading.open_table(METADATA)?, [Record::Progress as u8]);
+
+        let metadata = reading.open_table(METADATA)?;
+        let progress = [Record::Progress as u8];
         for number in named.into_iter().chain(schema::topics(&reading)?) {
             let sealed = metadata.get(&key(&[&number, &progress])[..])?;
             if sealed.is_some_and(|sealed| log_key.open(&progress, sealed.value()).is_some()) {
@@ -99,7 +102,9 @@ impl Tables {
         if let Some(number) = named {
             return Ok(number);
         }
-        drop((metadata, reading));
+
+        drop(metadata);
+        drop(reading);
         self.database.checkpoint(|writing| {
             let mut topics = writing.open_table(TOPICS)?;
             let number = (topics.len()? as u32).to_be_bytes();

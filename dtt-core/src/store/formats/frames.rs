@@ -39,7 +39,9 @@ pub fn encode(id: FileId, body: &[u8]) -> Vec<u8> {
 
 /// The frames of a file whose bodies `verify` accepts.
 pub fn decode<T>(id: FileId, file: &[u8], verify: impl Fn(&[u8]) -> Option<T>) -> Vec<Frame<T>> {
-    let (mut frames, mut from, mut end) = (Vec::new(), HEADER, HEADER);
+    let mut frames = Vec::new();
+    let mut from = HEADER;
+    let mut end = HEADER;
     while let Some(skipped) = file.get(from..).and_then(|rest| rest.windows(id.len()).position(|it| it == id)) {
         let start = from + skipped;
         from = start + 1;

@@ -171,6 +171,7 @@ impl<S: Source> Commit<S> {
         // Only a damaged page can lead in a circle, so the memory does not grow with the intact ones.
         let mut damaged = HashSet::new();
         let mut is_intact = true;
+
         while let Some((pointer, is_parent_intact)) = pending.pop() {
             let place = self.geometry.place_of(pointer.number).unwrap_or_default();
             let bytes = self.source.read(place.clone())?.unwrap_or_default();
@@ -178,6 +179,7 @@ impl<S: Source> Commit<S> {
                 is_intact = false;
                 continue;
             };
+
             let has_checksum = page.checksum() == pointer.checksum;
             page.is_intact = has_checksum && is_parent_intact;
             is_intact &= page.is_intact;

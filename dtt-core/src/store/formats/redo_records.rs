@@ -56,11 +56,13 @@ pub fn decode(head: Head, file: &[u8]) -> Replay {
         let (previous, change) = rest.split_first_chunk::<16>()?;
         (hash(&[content]) == *own).then(|| (u64::from_le_bytes(*number), *previous, *own, change.to_vec()))
     };
+
     let mut replay = Replay { changes: Vec::new(), head, end: frames::HEADER, stranded: Vec::new(), is_newer: false };
     for frame in frames::decode(head.id, file, verify) {
         let (number, previous, hash, change) = frame.value;
         if previous == replay.head.hash {
-            (replay.head, replay.end) = (Head { number, hash, ..head }, frame.end);
+            replay.head = Head { number, hash, ..head };
+            replay.end = frame.end;
             replay.changes.push(change);
         } else if number > replay.head.number {
             replay.is_newer |= replay.stranded.is_empty() && !frame.follows_damage;
@@ -86,7 +88,9 @@ pub fn decode_format_3(mut head: ChainHash, mut file: &[u8]) -> Vec<Vec<u8>> {
 /// The first 16 bytes of BLAKE3.
 pub(crate) fn hash(parts: &[&[u8]]) -> ChainHash {
     let mut hasher = blake3::Hasher::new();
-    parts.iter().for_each(|part| _ = hasher.update(part));
+    for part in parts {
+        hasher.update(part);
+    }
     let hash = hasher.finalize();
     std::array::from_fn(|at| hash.as_bytes()[at])
 }

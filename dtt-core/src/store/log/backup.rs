@@ -36,8 +36,12 @@ static TURNS: Mutex<WeakMap<(usize, PathBuf), Mutex<()>>> = Mutex::new(WeakMap::
 /// Writes the copy, and puts it in place of the file at `path`. If the caller stops waiting, the copy is abandoned.
 pub(crate) async fn backup(log: &Arc<Log>, path: &Path) -> error::Result<()> {
     log.flush().await?;
-    let (log, path, canceled) = (log.clone(), path.to_owned(), CancellationToken::new());
+
+    let log = log.clone();
+    let path = path.to_owned();
+    let canceled = CancellationToken::new();
     let _cancels = canceled.clone().drop_guard();
+
     let write = move || {
         let failed = |problem| Error::System(format!("the backup {} cannot be written: {problem}", path.display()));
         let target = target_of(&path).map_err(failed)?;
@@ -55,8 +59,12 @@ pub(crate) async fn backup(log: &Arc<Log>, path: &Path) -> error::Result<()> {
 pub(crate) async fn copy_into(log: &Arc<Log>, path: &Path) -> error::Result<()> {
     // What a full disk keeps out of the database is copied from the journals, as after a crash.
     let is_flushed = log.flush().await.is_ok();
-    let (log, path, canceled) = (log.clone(), path.to_owned(), CancellationToken::new());
+
+    let log = log.clone();
+    let path = path.to_owned();
+    let canceled = CancellationToken::new();
     let _cancels = canceled.clone().drop_guard();
+
     let write = move || -> Result<()> {
         let copy = platform::on_disk(|| {
             let backend = disk::open_existing(&path)?;
@@ -150,6 +158,7 @@ fn copy_tables(
     let journals = source.salvage_journals(is_idle)?;
     let has_current_copies = source.has_current_copies();
     let reading = source.begin_read()?;
+
     let mut copier = Copier::new(copy);
     copier.clear()?;
     schema::visit_all(&reading, |table, key, value| {
@@ -161,6 +170,7 @@ fn copy_tables(
     })?;
     // The pages that were read are another file's if the log was overwritten meanwhile.
     source.file.verify()?;
+
     let writing = copier.finish()?;
     Change::Rows(journals.iter().map(|(topic, journal)| journal.row(topic)).collect()).apply(&writing)?;
     if !has_current_copies {

@@ -30,10 +30,13 @@ pub struct LogCheck {
 
 /// Reading marks damaged entries in the index, so the index is counted last.
 pub(crate) async fn check(reader: &LogReader) -> LogCheck {
-    let (log, mut check) = (&reader.log, LogCheck::default());
+    let log = &reader.log;
+    let mut check = LogCheck::default();
     let mut is_whole = log.flush().await.is_ok();
     is_whole &= log.with_file(read_all_tables(log.clone())).await;
-    let (mut after, last) = (0, log.status.borrow().on_disk);
+
+    let mut after = 0;
+    let last = log.status.borrow().on_disk;
     while after < last {
         let Some(batch) = reader.read(0, after, last).await else {
             is_whole = false;
@@ -53,20 +56,32 @@ pub(crate) async fn check(reader: &LogReader) -> LogCheck {
         }
         after = batch.reached;
     }
-    check.problems.extend((!is_whole).then(|| "a part of the log cannot be read".to_owned()));
+    if !is_whole {
+        check.problems.push("a part of the log cannot be read".to_owned());
+    }
+
     let state = log.lock();
     let damaged = state.values.damaged;
-    check.problems.extend((damaged > 0).then(|| format!("{damaged} values cannot be read")));
+    if damaged > 0 {
+        check.problems.push(format!("{damaged} values cannot be read"));
+    }
+
     for session in state.held.sessions.values() {
         let mut missing = session.missed.without(&session.numbers).without(&session.trimmed);
-        session.damaged.values().for_each(|number| _ = missing.insert(*number));
+        for number in session.damaged.values() {
+            missing.insert(*number);
+        }
         check.missing = check.missing.saturating_add(missing.count());
         check.damaged = check.damaged.saturating_add(session.damaged.len() as u64);
         check.trimmed = check.trimmed.saturating_add(session.trimmed.count());
     }
+
     // What was lost would be trimmed by now if a later entry is.
-    let loss = state.progress.loss.as_ref().filter(|(position, _)| state.last_removed() <= *position);
-    check.problems.extend(loss.map(|(_, reason)| format!("messages may be lost: {reason}")));
+    if let Some((position, reason)) = &state.progress.loss
+        && state.last_removed() <= *position
+    {
+        check.problems.push(format!("messages may be lost: {reason}"));
+    }
     check
 }
 

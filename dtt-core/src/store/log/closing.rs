@@ -128,6 +128,8 @@ impl CloseGuard {
 
 impl Drop for CloseGuard {
     fn drop(&mut self) {
-        self.0.iter().for_each(|log| _ = log.begin_end(Ending::Close));
+        if let Some(log) = &self.0 {
+            log.begin_end(Ending::Close);
+        }
     }
 }

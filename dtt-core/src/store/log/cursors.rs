@@ -36,7 +36,9 @@ impl Runs {
 
     /// Extends the last run, which may have grown since it was stored.
     pub(super) fn extend_to(&mut self, position: u64) {
-        self.0.last_mut().into_iter().for_each(|(_, last)| *last = position.max(*last));
+        if let Some((_, last)) = self.0.last_mut() {
+            *last = position.max(*last);
+        }
     }
 
     /// Assigns the next position.

@@ -83,7 +83,8 @@ pub(super) fn decode(path: &Path, named: Option<FileId>, file: &[u8], key: &LogK
 
 /// Earlier releases wrote no header, and only a length before each record.
 fn decode_released(file: &[u8], open: impl Fn(&[u8]) -> Option<Journaled>) -> Vec<Frame<Journaled>> {
-    let (mut records, mut end) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut end = 0;
     while let Some((size, rest)) = file[end..].split_first_chunk()
         && let Some(sealed) = rest.get(..u32::from_le_bytes(*size) as usize)
         && let Some(value) = open(sealed)

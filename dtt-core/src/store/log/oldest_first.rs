@@ -47,7 +47,9 @@ impl OldestFirst {
         let now = log.time(state).unix_ms.unwrap_or_else(unix_ms).min(MAX_AGE);
         let mut merge = Self { latest: (now + TOLERANCE * 1000) as Millis, ..Self::default() };
         let sessions = state.held.sessions.iter().filter(|(id, _)| !spared.contains(&id.author));
-        sessions.for_each(|(id, session)| merge.push(*id, session, 0));
+        for (id, session) in sessions {
+            merge.push(*id, session, 0);
+        }
         merge
     }
 
@@ -74,9 +76,11 @@ impl OldestFirst {
                 self.heads.push(Reverse(Head { position, ..head }));
                 continue;
             }
+
             if let Some(session) = log.lock().held.session(&id) {
                 self.push(id, session, number + 1);
             }
+
             if let Some(position) = head.position
                 && let Some(message) = reader.expect_message(snapshot, id, number, position)?
             {

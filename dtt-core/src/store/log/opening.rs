@@ -17,7 +17,12 @@ use crate::{
 impl Log {
     /// Opens the log that a topic's options name, if they name one. It stays locked until it is closed: see [`super::CloseGuard`].
     pub(crate) async fn open(config: &LogConfig, key: LogKey) -> Result<Option<Arc<Self>>> {
-        let (true, Some(path), config) = (HAS_FILES, config.path().clone(), config.clone()) else { return Ok(None) };
+        if !HAS_FILES {
+            return Ok(None);
+        }
+        let Some(path) = config.path().clone() else { return Ok(None) };
+
+        let config = config.clone();
         let open = move || {
             let open = || {
                 let writer = Writer { log: recovery::open(&path, &config, key)? };
@@ -27,6 +32,7 @@ impl Log {
             };
             open().map_err(|error| file::problem(&path, error))
         };
+
         let writer = task::blocking(open).await.ok_or_else(|| Error::Internal("the log was not opened".into()))??;
         task::spawn(writer.clone().run());
         Ok(Some(writer.log))

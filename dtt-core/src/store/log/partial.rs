@@ -59,25 +59,29 @@ impl Downloads<'_> {
         if pieces.is_empty() {
             return;
         }
+
         let root = payload.root;
         let is_stored = self.change_pieces(move |log| {
             let seal = |(number, piece): &(u64, Bytes)| (*number, log.key.seal(&number.to_be_bytes(), piece));
             let added = pieces.iter().map(seal).collect();
-            let (name, mut partials, mut deleted) =
-                (log.name_of_payload(&root), log.partials.lock().unpoisoned(), Vec::new());
+            let name = log.name_of_payload(&root);
+
+            let mut partials = log.partials.lock().unpoisoned();
+            let mut deleted = Vec::new();
             let index = partials.iter().position(|record| record.download.root == root).unwrap_or_else(|| {
                 if partials.len() == MAX_PARTIALS {
                     deleted = log.downloads().piece_keys(&partials.remove(0));
                 }
-                partials
-                    .push(PartialRecord { download: Begun { root, pieces: Default::default() }, began_ms: unix_ms() });
+                let download = Begun { root, pieces: Default::default() };
+                partials.push(PartialRecord { download, began_ms: unix_ms() });
                 partials.len() - 1
             });
-            pieces.iter().for_each(|(number, _)| {
+            for (number, _) in &pieces {
                 partials[index].download.pieces.insert(*number);
-            });
+            }
             PieceChanges { partials: log.downloads().sealed(&partials), name, added, deleted }
         });
+
         if !is_stored.await {
             // Peers would skip pieces that are listed but not stored.
             self.log.partials.lock().unpoisoned().retain(|record| record.download.root != root);
@@ -89,7 +93,8 @@ impl Downloads<'_> {
         let root = payload.root;
         if self.stored_pieces(payload).is_some() {
             self.change_pieces(move |log| {
-                let (name, mut partials) = (log.name_of_payload(&root), log.partials.lock().unpoisoned());
+                let name = log.name_of_payload(&root);
+                let mut partials = log.partials.lock().unpoisoned();
                 let index = partials.iter().position(|record| record.download.root == root);
                 let deleted = index.map_or_else(Vec::new, |index| log.downloads().piece_keys(&partials.remove(index)));
                 PieceChanges { partials: log.downloads().sealed(&partials), name, added: Vec::new(), deleted }
@@ -103,7 +108,9 @@ impl Downloads<'_> {
         if self.stored_pieces(payload).is_none() {
             return Vec::new();
         }
-        let (log, name) = (self.log.clone(), self.log.name_of_payload(&payload.root));
+
+        let log = self.log.clone();
+        let name = self.log.name_of_payload(&payload.root);
         let read = task::blocking(move || {
             let mut pieces = Vec::new();
             log.file

@@ -231,7 +231,9 @@ impl LogReader {
     /// The next entries by position, with `None` for damaged and absent ones, and the position that they reach. Only an entry that decrypts
     /// proves its position.
     fn scan(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(Found, u64), StoreError> {
-        let (mut found, mut bytes, mut reached) = (Found::new(), 0, last);
+        let mut found = Found::new();
+        let mut bytes = 0;
+        let mut reached = last;
         let more = |position, sealed: &[u8]| {
             bytes += sealed.len();
             let Some(entry) = self.log.decrypt_entry(position, sealed) else {
@@ -244,6 +246,7 @@ impl LogReader {
             has_capacity
         };
         let is_complete = snapshot.read(after + 1..=last, more)?;
+
         let state = self.log.lock();
         let absent_after = |after| state.runs.between(after, reached).find(|position| !found.contains_key(position));
         if let Some(position) = absent_after(after).and_then(|_| absent_after(after.max(state.last_removed()))) {
@@ -253,13 +256,16 @@ impl LogReader {
         } else if !is_complete && !found.contains_key(&reached) {
             return Err(StoreError::Damaged);
         }
+
         found.retain(|position, entry| *position <= reached && (entry.is_some() || state.runs.has(*position)));
         Ok((found, reached))
     }
 
     fn read_from(&self, snapshot: &Snapshot, resumed_at: u64, after: u64, last: u64) -> Result<Batch, StoreError> {
         let (found, reached) = self.scan(snapshot, after, last)?;
-        let (mut entries, mut damaged) = (Vec::new(), Vec::new());
+
+        let mut entries = Vec::new();
+        let mut damaged = Vec::new();
         for (position, mut entry) in found {
             if entry.is_none()
                 && let Some((session_id, number)) = self.identify(snapshot, position)?
@@ -269,10 +275,13 @@ impl LogReader {
             }
             entries.push((position, entry));
         }
+
         // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
         if entries.len() as u64 != reached - after {
             let state = self.log.lock();
-            entries.extend((after < state.progress.forgotten).then_some((after, None)));
+            if after < state.progress.forgotten {
+                entries.push((after, None));
+            }
             for (session_id, session) in &state.held.sessions {
                 // A gap must not name a message that the reader has had.
                 let imprecise = session.tombstone_across(resumed_at);
@@ -310,15 +319,15 @@ impl LogReader {
         if snapshot.on_mismatch == OnMismatch::Retry {
             return Err(StoreError::Stale);
         }
-        if !state.news.has_damage {
+        if !state.index_changes.has_damage {
             tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.log.file.path().display());
         }
         session.numbers.remove(number);
         session.damaged.insert(position, number);
         state.damaged += 1;
         state.unwritten.sessions.insert(id);
-        state.news.sessions.insert(id);
-        state.news.has_damage = true;
+        state.index_changes.sessions.insert(id);
+        state.index_changes.has_damage = true;
         self.log.work.notify_one();
         Ok(())
     }

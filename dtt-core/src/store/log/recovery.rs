@@ -65,12 +65,14 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         known_records: Default::default(),
         partials: Default::default(),
     });
+
     let recovery = Recovery { log: &log };
     let (state, index) = log.file.with_rebuild(|tables| recovery.load(tables))?;
     *log.lock() = state;
     let lagged_at = log.lock().progress.lagged_at;
     log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
     recovery.replay()?;
+
     // An intact index has its gaps, and the others may still be filled. Format 1 and a lost index leave unrecorded gaps.
     if index == LoadedIndex::Rebuilt {
         let sessions: Vec<(SessionId, u64)> =
@@ -97,11 +99,16 @@ impl Recovery<'_> {
 
     /// Opens the journal, and adds what it and the salvage in the database have.
     fn replay(&self) -> Result<()> {
-        let (log, topic, path) = (self.log, &self.log.file.topic, self.log.file.journal_path()?);
+        let log = self.log;
+        let topic = &log.file.topic;
+        let path = log.file.journal_path()?;
         let (named, rows) =
             log.file.with_rebuild(|tables| Ok((tables.journal_id(topic)?, tables.rows(Kind::Salvage, &[topic])?)))?;
         let (opened, own) = Journal::open(path.clone(), named, &log.key)?;
-        let (mut losses, mut stranded, mut journals) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut losses = Vec::new();
+        let mut stranded = Vec::new();
+        let mut journals = Vec::new();
         for (_, salvage) in &rows {
             match postcard::from_bytes(salvage) {
                 Ok(Salvage::Loss(reason)) => losses.push(reason),
@@ -109,23 +116,31 @@ impl Recovery<'_> {
                 Ok(Salvage::Journal { expected, file }) => {
                     journals.push(journal::decode(&path, expected, &file, &log.key))
                 }
-                Ok(Salvage::Values(rows)) => rows.iter().for_each(|sealed| log.values().salvage(sealed)),
+                Ok(Salvage::Values(rows)) => {
+                    for sealed in &rows {
+                        log.values().salvage(sealed);
+                    }
+                }
                 Err(_) => losses.push("what was recovered from its side files is damaged".to_owned()),
             }
         }
+
         if losses.iter().any(|reason| reason == RECORDS_DAMAGED) {
             log.lock().verify_unconfirmed_values();
         }
         journals.push(own);
         losses.extend(journals.iter_mut().filter_map(|journal| journal.loss.take()));
+
         let mut journal = log.journal.lock().unpoisoned();
         if !losses.is_empty() {
             self.report(losses.join(", and "));
         }
+
         stranded.sort_unstable();
         for entry in stranded.iter().filter_map(|(position, sealed)| log.decrypt_entry(*position, sealed)) {
             self.add(entry, true);
         }
+
         for records in journals.into_iter().map(|journal| journal.records) {
             let mut is_damaged = false;
             for record in records {
@@ -136,6 +151,7 @@ impl Recovery<'_> {
                         continue;
                     }
                 };
+
                 let id = if let Entry::Message(message) = &entry { message.id() } else { None };
                 // Records that the database has already are leftovers, which a newer one may have overwritten in part.
                 let is_new = self.add(entry, record.follows_damage || !losses.is_empty());
@@ -151,6 +167,7 @@ impl Recovery<'_> {
                 log.lock().damaged += 1;
             }
         }
+
         *journal = opened;
         journal.last = log.last();
         journal.last_value = log.lock().values.serial;
@@ -183,8 +200,10 @@ impl Recovery<'_> {
         let last = {
             let state = &mut *log.lock();
             let last = state.runs.last();
-            (state.progress.lagged_at, state.progress.loss) = (Some(last), Some((last, reason)));
-            (state.unwritten.progress, state.damaged) = (true, state.damaged + 1);
+            state.progress.lagged_at = Some(last);
+            state.progress.loss = Some((last, reason));
+            state.unwritten.progress = true;
+            state.damaged += 1;
             last
         };
         log.status.send_modify(|status| status.lagged_at = Some(last));
@@ -197,16 +216,18 @@ impl Recovery<'_> {
         if progress == self.log.lock().progress_at_release {
             return Ok(());
         }
+
         let (mut loaded, _) = self.load(tables)?;
         if !loaded.runs.has(self.log.status.borrow().on_disk) {
             return Err(StoreError::Replaced { was_suspended: true });
         }
         let on_disk = loaded.runs.last();
         let lagged_at = loaded.progress.lagged_at;
-        loaded.news.sessions = self.log.index(|held| {
+        loaded.index_changes.sessions = self.log.index(|held| {
             let is_new = |id: &&SessionId| held.session(id) != loaded.held.session(id);
             loaded.held.sessions.keys().filter(is_new).copied().collect()
         });
+
         {
             let state = &mut *self.log.lock();
             // The other process has gone on from the file's time, so the suspension would make its entries too old.
@@ -221,6 +242,7 @@ impl Recovery<'_> {
                 }
             }
         }
+
         self.log.status.send_modify(|status| {
             status.on_disk = on_disk;
             status.lagged_at = lagged_at;
@@ -239,11 +261,13 @@ impl Recovery<'_> {
             self.load_sessions(tables, &mut state, progress.as_ref().map_or(0, |it| it.session_count))?;
         let is_whole = has_all_sessions && progress.is_some();
         let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref()) && state.held.sessions.is_empty();
+
         state.metadata = tables.metadata(topic)?;
         state.is_oversized = state.metadata.bytes > self.log.size;
         state.values = self.log.values().load(tables)?;
         state.unwritten.runs = runs.is_none();
         state.progress = progress.unwrap_or_default();
+
         // The record is authenticated, and a key is not.
         let last = if state.progress.last > 0 {
             state.progress.last
@@ -252,16 +276,21 @@ impl Recovery<'_> {
         };
         state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
         state.runs.extend_to(last);
-        (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);
+        state.first = bounds.map_or(last + 1, |(first, _)| first);
+        state.old = last;
+        state.cached_after = last;
+
         if !has_all_sessions && !is_format_1 {
             // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
-            (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
+            state.progress.lagged_at = Some(last);
+            state.unwritten.progress = true;
             state.damaged += 1;
             state.verify_unconfirmed_sessions();
             if state.runs.between(state.last_removed(), last).next().is_some_and(|it| it < state.first) {
                 state.progress.forgotten = last.min(state.first - 1);
             }
         }
+
         let mut index = LoadedIndex::Intact;
         if !is_whole && bounds.is_some() {
             self.rebuild(tables, &mut state, is_format_1)?;
@@ -284,15 +313,18 @@ impl Recovery<'_> {
                 None => drop(damaged.insert(name)),
             }
         })?;
+
         state.recorded = state.held.sessions.keys().copied().collect();
         state.track_unconfirmed(&state.recorded.clone());
+
         let lacks_records = (state.recorded.len() as u64) < count;
         if lacks_records || !damaged.is_empty() {
             tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.log.file.path().display());
-            state
-                .unwritten
-                .sessions
-                .extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.log.name_of(it))));
+            for id in state.held.sessions.keys() {
+                if damaged.remove(&self.log.name_of(id)) {
+                    state.unwritten.sessions.insert(*id);
+                }
+            }
         }
         state.unwritten.damaged_sessions = damaged;
         Ok(!lacks_records && state.unwritten.damaged_sessions.is_empty())
@@ -300,7 +332,9 @@ impl Recovery<'_> {
 
     /// Makes the index of the sessions that lack one from their entries.
     fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> Result<()> {
-        let (mut found, mut payloads, mut oldest_ms) = (Held::default(), Vec::new(), u64::MAX);
+        let mut found = Held::default();
+        let mut payloads = Vec::new();
+        let mut oldest_ms = u64::MAX;
         state.metadata.bytes = 0;
         tables.snapshot(&self.log.file.topic, OnMismatch::Rebuild)?.read(0..=u64::MAX, |position, sealed| {
             let entry = self.log.decrypt_entry(position, sealed);
@@ -314,6 +348,7 @@ impl Recovery<'_> {
             payloads.extend(migration::payload_row(self.log, position, message));
             true
         })?;
+
         for (session_id, mut session) in found.sessions {
             // Earlier messages may have been trimmed, and must not be delivered again.
             if let Some(first) = session.numbers.first().filter(|first| *first > 0) {
@@ -322,16 +357,22 @@ impl Recovery<'_> {
             state.held.sessions.entry(session_id).or_insert(session);
             state.unwritten.sessions.insert(session_id);
         }
+
         if is_format_1 {
             state.metadata.horizon = migration::horizon(state.metadata.horizon, self.log.keep_ms, oldest_ms);
         }
         let now = self.log.time(state);
         state.progress.retention.note(state.old, now, self.log.keep_ms);
-        let (removed, sessions, records, values) = Default::default();
-        tables.write(
-            &self.log.file.topic,
-            Changes { added: payloads, removed, sessions, records, metadata: state.metadata, values },
-        )
+
+        let changes = Changes {
+            added: payloads,
+            removed: Vec::new(),
+            sessions: Vec::new(),
+            records: Vec::new(),
+            metadata: state.metadata,
+            values: Vec::new(),
+        };
+        tables.write(&self.log.file.topic, changes)
     }
 
     fn record<T: DeserializeOwned>(&self, tables: &Tables, record: Record) -> Result<Option<T>> {

@@ -61,7 +61,7 @@ impl Log {
         let state = &mut *self.lock();
         if state.held.is_unrepaired != is_unrepaired {
             state.held.is_unrepaired = is_unrepaired;
-            state.news.sessions.extend(state.held.sessions.keys());
+            state.index_changes.sessions.extend(state.held.sessions.keys());
         }
     }
 
@@ -99,6 +99,7 @@ impl Found {
                 None => return false,
             },
         };
+
         let was_removed = match (state.held.session(&id), number) {
             (None, _) => position <= state.progress.forgotten,
             (Some(session), Some(number)) => session.trimmed.contains(number),
@@ -107,6 +108,7 @@ impl Found {
         if was_removed || !state.runs.has(position) {
             return false;
         }
+
         if let Some(number) = number
             && !self.numbers.entry(id).or_default().insert(number)
         {
@@ -197,6 +199,7 @@ impl Repair<'_> {
         let snapshot = self.tables.snapshot(&log.file.topic, OnMismatch::Rebuild)?;
         let mut guard = log.lock();
         let state = &mut *guard;
+
         // These came during the repair.
         for (position, entry) in &state.unwritten.entries {
             found.add(state, *position, entry);
@@ -204,6 +207,7 @@ impl Repair<'_> {
         for id in found.numbers.keys() {
             state.held.sessions.entry(*id).or_default();
         }
+
         let mut placeholders = Vec::new();
         let mut unplaced = 0;
         for (id, session) in &mut state.held.sessions {
@@ -214,6 +218,7 @@ impl Repair<'_> {
             for number in each(&lost) {
                 positions.push((number, snapshot.position(&(log.name_of(id), number))?));
             }
+
             session.damaged.clear();
             session.annex.placeholders = Ranges::default();
             for (number, position) in positions.into_iter().filter(|(number, _)| !intact.contains(*number)) {
@@ -229,12 +234,14 @@ impl Repair<'_> {
                     unplaced += 1;
                 }
             }
+
             session.numbers = intact;
             session.bytes = found.bytes.get(id).copied().unwrap_or(0);
             state.damaged += lost.count();
-            state.news.sessions.insert(*id);
-            state.news.has_damage |= !lost.is_empty();
+            state.index_changes.sessions.insert(*id);
+            state.index_changes.has_damage |= !lost.is_empty();
         }
+
         state.metadata.bytes = found.bytes.values().sum();
         state.first = found.positions.first().unwrap_or(state.runs.last() + 1);
         // Nothing says what these positions had, so a reader that passes them gets `Lagged`.
@@ -242,6 +249,7 @@ impl Repair<'_> {
         state.progress.forgotten = vacant.fold(state.progress.forgotten, u64::max);
         state.assert_invariants();
         drop(guard);
+
         if unplaced > 0 {
             // They are fetched again under new positions, so a reader may get them twice.
             Recovery { log }.report(format!("{unplaced} entries were damaged together with their positions"));

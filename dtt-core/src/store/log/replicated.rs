@@ -30,7 +30,7 @@ impl LogIndex for Log {
     }
 
     fn take_changes(&self) -> IndexChanges {
-        std::mem::take(&mut self.lock().news)
+        std::mem::take(&mut self.lock().index_changes)
     }
 
     fn append_message(&self, message: Stored, age: Millis) {

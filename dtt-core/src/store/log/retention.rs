@@ -40,7 +40,10 @@ impl Retention {
     pub(super) fn note(&mut self, position: u64, now: Time, keep_ms: u64) {
         let is_alike = |mark: &Mark| mark.first.unix_ms.is_some() == now.unix_ms.is_some();
         match self.0.last_mut().filter(|mark| is_alike(mark) && now.since(&mark.first) < keep_ms / EXPIRY_BUCKETS) {
-            Some(mark) => (mark.position, mark.last) = (position, now),
+            Some(mark) => {
+                mark.position = position;
+                mark.last = now;
+            }
             None => self.0.push(Mark { position, first: now, last: now }),
         }
     }
@@ -48,7 +51,9 @@ impl Retention {
     /// The clock was confirmed. What was stored while it was not counts as stored now, at the latest.
     pub(super) fn confirm(&mut self, unix_ms: u64) {
         let times = self.0.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
-        times.for_each(|time| _ = time.unix_ms.get_or_insert(unix_ms));
+        for time in times {
+            time.unix_ms.get_or_insert(unix_ms);
+        }
     }
 
     /// The wall clock has stepped forward by this much. The entries keep their ages.

@@ -61,7 +61,8 @@ impl LogReader {
 
     /// A payload of the log, with its author.
     pub(crate) async fn payload(&self, payload: Detached) -> Option<(PeerId, Bytes)> {
-        let (reader, name) = (self.clone(), self.log.name_of_payload(&payload.root));
+        let reader = self.clone();
+        let name = self.log.name_of_payload(&payload.root);
         let message = task::blocking(move || {
             reader.in_snapshot(|snapshot| {
                 snapshot.position(&(name, 0))?.map_or(Ok(None), |at| reader.message_at(snapshot, at))

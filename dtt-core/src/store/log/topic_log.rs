@@ -179,7 +179,7 @@ pub(crate) struct State {
     pub(crate) ending: Option<Ending>,
     /// The sealed [`Progress`] that the file had when it was unlocked. Each commit of another process changes it.
     pub(super) progress_at_release: Option<Vec<u8>>,
-    pub(super) news: IndexChanges,
+    pub(super) index_changes: IndexChanges,
     pub(super) was_reopened: bool,
     /// The keys of the salvage that was taken in. They are deleted after the next commit.
     pub(super) salvaged: Vec<Vec<u8>>,
@@ -200,6 +200,7 @@ impl State {
         if !cfg!(debug_assertions) {
             return;
         }
+
         let mut bytes = 0;
         for (position, entry) in &self.unwritten.entries {
             bytes += entry.size() as u64;
@@ -216,6 +217,7 @@ impl State {
         }
         assert_eq!(bytes, self.pending_bytes, "no pending entry is dropped");
         assert!(self.cached_after <= self.runs.last(), "the cache begins within the log");
+
         for session in self.unwritten.sessions.iter().filter_map(|id| self.held.session(id)) {
             assert!(session.numbers.within(&session.trimmed).is_empty(), "a trimmed message is not held");
             assert!(session.damaged.values().all(|it| !session.numbers.contains(*it)), "a damaged message is not held");
@@ -332,11 +334,13 @@ impl Log {
             state.held.sessions.entry(session_id).or_default().declined.insert(number);
             return false;
         }
+
         let next = state.held.session(&session_id).map_or(0, |session| session.next());
         message.late = number < next || state.held.later(&session_id).next().is_some();
         if !state.held.insert(&session_id, number) {
             return false;
         }
+
         let session = state.held.sessions.entry(session_id).or_default();
         let annex = &mut session.annex;
         // A clock that was set back must not make the earlier messages older.
@@ -346,6 +350,7 @@ impl Log {
         annex.sent_ms = annex.sent_ms.max(sent_ms);
         annex.last = annex.last.max(Some((number, hash64(&message.envelope))));
         session.unwritten.insert(number);
+
         let damaged = session.damaged.iter().find(|(_, damaged)| **damaged == number).map(|(position, _)| *position);
         match damaged {
             // Reusing the position keeps readers from getting it twice.
@@ -448,7 +453,8 @@ impl Log {
     }
 
     async fn written_after(&self, commits: u64) -> Result<()> {
-        let (last, mut status) = (self.last(), self.status());
+        let last = self.last();
+        let mut status = self.status();
         let last_value = self.lock().values.serial;
         let is_written = |it: &Status| it.on_disk >= last && it.values_on_disk >= last_value;
         let is_over = |it: &Status| is_written(it) || it.is_closed || it.commits > commits && it.failure.is_some();

@@ -3,7 +3,10 @@
 //! Entries expire in the order of arrival. A full log drops messages in the order of publication, so backfill evicts nothing newer.
 //! Publish times decide only which messages go, never how many.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
+};
 
 use super::{
     oldest_first::OldestFirst,
@@ -80,6 +83,7 @@ impl Selection {
             if self.entries.contains_key(&position) {
                 continue;
             }
+
             // Backfill must not cost newer messages for the sake of headroom either.
             if self.excess <= self.headroom && position < self.backfill {
                 self.excess = 0;
@@ -88,6 +92,7 @@ impl Selection {
             if message.late || message.replayed {
                 self.backfill = self.backfill.max(position);
             }
+
             let entry = Entry::Message(message);
             self.add(removal(position, &entry), reader.log.index_keys_of(&entry));
         }
@@ -95,108 +100,164 @@ impl Selection {
     }
 }
 
-/// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.
-pub(super) fn trim(reader: &LogReader) -> Result<bool, StoreError> {
-    let log = &*reader.log;
-    let on_disk = log.status.borrow().on_disk;
-    let (expired, excess, quiet, mut oldest) = {
+/// One pass over the entries on disk, in the order of arrival, which chooses those to remove.
+struct Scan<'a> {
+    reader: &'a LogReader,
+    on_disk: u64,
+    /// The position up to which entries are too old.
+    expired: u64,
+    /// The authors that are exempt from trimming by size.
+    quiet: BTreeSet<PeerId>,
+    oldest: OldestFirst,
+    chosen: Selection,
+    first_kept: Option<u64>,
+    /// The highest position that was visited, or removed earlier.
+    reached: u64,
+}
+
+impl<'a> Scan<'a> {
+    /// Returns `None` if nothing has expired and the log is within its size.
+    fn plan(reader: &'a LogReader) -> Option<Self> {
+        let log = &*reader.log;
+        let on_disk = log.status.borrow().on_disk;
+
         let state = log.lock();
         let expired = state.progress.retention.expired(log.time(&state), log.keep_ms);
         let stored = state.metadata.bytes.saturating_sub(state.pending_bytes);
         if expired.is_none() && stored <= log.size {
-            return Ok(false);
+            return None;
         }
-        let excess = if stored > log.size { stored - log.size + log.size / HEADROOM } else { 0 };
+
+        let headroom = log.size / HEADROOM;
+        let excess = if stored > log.size { stored - log.size + headroom } else { 0 };
         let quiet = quiet_authors(&state, log.size / QUIET_SHARE);
         let oldest = if excess > 0 { OldestFirst::new(log, &state, &quiet) } else { OldestFirst::default() };
-        (expired.unwrap_or(0), excess, quiet, oldest)
-    };
-    let mut chosen = Selection { excess, headroom: log.size / HEADROOM, ..Selection::default() };
-    let mut first = None;
-    let mut reached = log.lock().last_removed();
-    // An entry that this scan does not see would never be trimmed.
-    let lacks_entry = |after, last| after < last && log.lock().runs.between(after, last).next().is_some();
-    reader.in_snapshot_once(OnMismatch::Rebuild, |snapshot| {
-        // Returns whether the scan goes on.
-        let mut visit = |position: u64, sealed: &[u8]| {
-            if lacks_entry(reached, position.saturating_sub(1)) {
-                return Err(StoreError::Damaged);
-            }
-            reached = reached.max(position);
-            if chosen.entries.contains_key(&position) {
-                return Ok(true);
-            }
-            if position > expired && chosen.excess == 0 || chosen.entries.len() == MAX_REMOVED {
-                first.get_or_insert(position);
-                return Ok(false);
-            }
-            let entry = log.decrypt_entry(position, sealed);
-            let is_message = matches!(entry, Some(Entry::Message(_)));
-            let (removal, entry_keys) = match entry {
-                Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
-                None => {
-                    let id = reader.identify(snapshot, position)?;
-                    let numbers = id.map(|(session_id, number)| (session_id, number, number + 1, true));
-                    let keys = Vec::from_iter(id.map(|(session_id, number)| (log.name_of(&session_id), number)));
-                    let size = (sealed.len().saturating_sub(SEAL_OVERHEAD) + OVERHEAD) as u64;
-                    (Removal { position, size, numbers }, keys)
-                }
-            };
-            if position > expired && removal.numbers.is_some_and(|(session_id, ..)| quiet.contains(&session_id.author))
-            {
-                first.get_or_insert(position);
-                return Ok(true);
-            }
-            // Gaps and damaged entries have no publish time. They go when this scan reaches them.
-            if position > expired && is_message {
-                chosen.add_oldest(reader, snapshot, &mut oldest, position)?;
-                if chosen.entries.contains_key(&position) {
-                    return Ok(true);
-                }
-                if chosen.is_complete() {
-                    first.get_or_insert(position);
-                    return Ok(false);
-                }
-            }
-            chosen.add(removal, entry_keys);
-            Ok(true)
-        };
-        let mut goes_on = Ok(true);
-        snapshot.read(0..=on_disk, |position, sealed| {
-            goes_on = visit(position, sealed);
-            goes_on == Ok(true)
+        drop(state);
+
+        let chosen = Selection { excess, headroom, ..Selection::default() };
+        let reached = log.lock().last_removed();
+        Some(Self { reader, on_disk, expired: expired.unwrap_or(0), quiet, oldest, chosen, first_kept: None, reached })
+    }
+
+    /// Visits entries until enough are chosen, and verifies that each of those can be found by its key.
+    fn choose(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
+        let mut flow = Ok(ControlFlow::Continue(()));
+        snapshot.read(0..=self.on_disk, |position, sealed| {
+            flow = self.visit(snapshot, position, sealed);
+            flow == Ok(ControlFlow::Continue(()))
         })?;
-        let mut is_intact = !(goes_on? && lacks_entry(reached, on_disk));
-        for position in chosen.entries.keys() {
+
+        let is_truncated = flow?.is_continue() && self.lacks_entry_up_to(self.on_disk);
+        let mut is_intact = !is_truncated;
+        for position in self.chosen.entries.keys() {
             is_intact &= snapshot.finds(*position)?;
         }
         if is_intact { Ok(()) } else { Err(StoreError::Damaged) }
-    })?;
-    let state = &mut *log.lock();
-    state.first = first.unwrap_or(on_disk + 1);
-    // The next commit would bring back a damaged entry that was fetched again meanwhile.
-    for (position, _) in &state.unwritten.entries {
-        if chosen.entries.remove(position).is_some() {
-            state.first = state.first.min(*position);
+    }
+
+    fn visit(&mut self, snapshot: &Snapshot, position: u64, sealed: &[u8]) -> Result<ControlFlow<()>, StoreError> {
+        if self.lacks_entry_up_to(position.saturating_sub(1)) {
+            return Err(StoreError::Damaged);
         }
-    }
-    state.progress.retention.forget_before(state.first);
-    let Some(last) = chosen.entries.keys().next_back().copied() else { return Ok(false) };
-    state.evict(|state| state.cached_after < last);
-    if chosen.entries.len() == MAX_REMOVED {
-        log.work.notify_one();
-    }
-    for (position, (removal, keys)) in chosen.entries {
-        remove(state, removal);
-        state.unwritten.removed.push((position, keys));
-    }
-    for (id, session) in state.held.sessions.iter_mut().filter(|(id, _)| !quiet.contains(&id.author)) {
-        if oldest.reached.is_some_and(|time| session.trim_missed(time)) {
-            state.unwritten.sessions.insert(*id);
+        self.reached = self.reached.max(position);
+
+        if self.chosen.entries.contains_key(&position) {
+            return Ok(ControlFlow::Continue(()));
         }
+        let is_expired = position <= self.expired;
+        if !is_expired && self.chosen.excess == 0 || self.chosen.entries.len() == MAX_REMOVED {
+            self.first_kept.get_or_insert(position);
+            return Ok(ControlFlow::Break(()));
+        }
+
+        let log = &self.reader.log;
+        let entry = log.decrypt_entry(position, sealed);
+        let is_message = matches!(entry, Some(Entry::Message(_)));
+        let (removal, keys) = match entry {
+            Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
+            None => self.removal_of_damaged(snapshot, position, sealed)?,
+        };
+        if !is_expired && removal.numbers.is_some_and(|(session_id, ..)| self.quiet.contains(&session_id.author)) {
+            self.first_kept.get_or_insert(position);
+            return Ok(ControlFlow::Continue(()));
+        }
+
+        // Gaps and damaged entries have no publish time. They go when this scan reaches them.
+        if !is_expired && is_message {
+            self.chosen.add_oldest(self.reader, snapshot, &mut self.oldest, position)?;
+            if self.chosen.entries.contains_key(&position) {
+                return Ok(ControlFlow::Continue(()));
+            }
+            if self.chosen.is_complete() {
+                self.first_kept.get_or_insert(position);
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+
+        self.chosen.add(removal, keys);
+        Ok(ControlFlow::Continue(()))
     }
-    forget_empty_sessions(log, state);
-    Ok(true)
+
+    /// An entry that this scan does not see would never be trimmed.
+    fn lacks_entry_up_to(&self, last: u64) -> bool {
+        self.reached < last && self.reader.log.lock().runs.between(self.reached, last).next().is_some()
+    }
+
+    fn removal_of_damaged(
+        &self,
+        snapshot: &Snapshot,
+        position: u64,
+        sealed: &[u8],
+    ) -> Result<(Removal, Vec<IndexKey>), StoreError> {
+        let id = self.reader.identify(snapshot, position)?;
+        let numbers = id.map(|(session_id, number)| (session_id, number, number + 1, true));
+        let keys = Vec::from_iter(id.map(|(session_id, number)| (self.reader.log.name_of(&session_id), number)));
+        let size = (sealed.len().saturating_sub(SEAL_OVERHEAD) + OVERHEAD) as u64;
+        Ok((Removal { position, size, numbers }, keys))
+    }
+
+    /// Takes the chosen entries out of the index. Returns whether there were any.
+    fn remove_chosen(self) -> bool {
+        let Self { reader, on_disk, quiet, oldest, mut chosen, first_kept, .. } = self;
+        let log = &*reader.log;
+        let state = &mut *log.lock();
+
+        state.first = first_kept.unwrap_or(on_disk + 1);
+        // The next commit would bring back a damaged entry that was fetched again meanwhile.
+        for (position, _) in &state.unwritten.entries {
+            if chosen.entries.remove(position).is_some() {
+                state.first = state.first.min(*position);
+            }
+        }
+        state.progress.retention.forget_before(state.first);
+
+        let Some(last) = chosen.entries.keys().next_back().copied() else { return false };
+        state.evict(|state| state.cached_after < last);
+        if chosen.entries.len() == MAX_REMOVED {
+            log.work.notify_one();
+        }
+        for (position, (removal, keys)) in chosen.entries {
+            remove(state, removal);
+            state.unwritten.removed.push((position, keys));
+        }
+
+        for (id, session) in state.held.sessions.iter_mut().filter(|(id, _)| !quiet.contains(&id.author)) {
+            if let Some(time) = oldest.reached
+                && session.trim_missed(time)
+            {
+                state.unwritten.sessions.insert(*id);
+            }
+        }
+        forget_empty_sessions(log, state);
+        true
+    }
+}
+
+/// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.
+pub(super) fn trim(reader: &LogReader) -> Result<bool, StoreError> {
+    let Some(mut scan) = Scan::plan(reader) else { return Ok(false) };
+    reader.in_snapshot_once(OnMismatch::Rebuild, |snapshot| scan.choose(snapshot))?;
+    Ok(scan.remove_chosen())
 }
 
 fn removal(position: u64, entry: &Entry) -> Removal {
@@ -225,15 +286,21 @@ fn remove(state: &mut State, Removal { position, size, numbers }: Removal) {
 
 fn quiet_authors(state: &State, mut share: u64) -> BTreeSet<PeerId> {
     let mut bytes = BTreeMap::<PeerId, u64>::new();
-    state
-        .held
-        .sessions
-        .iter()
-        .for_each(|(session_id, session)| *bytes.entry(session_id.author).or_default() += session.bytes);
+    for (session_id, session) in &state.held.sessions {
+        *bytes.entry(session_id.author).or_default() += session.bytes;
+    }
     let mut authors: Vec<(u64, PeerId)> = bytes.into_iter().map(|(author, bytes)| (bytes, author)).collect();
     authors.sort_unstable();
-    let fits = |(bytes, _): &(u64, PeerId)| share.checked_sub(*bytes).map(|rest| share = rest).is_some();
-    authors.into_iter().take_while(fits).map(|(_, author)| author).collect()
+
+    let mut quiet = BTreeSet::new();
+    for (bytes, author) in authors {
+        if bytes > share {
+            break;
+        }
+        share -= bytes;
+        quiet.insert(author);
+    }
+    quiet
 }
 
 fn forget_empty_sessions(log: &Log, state: &mut State) {

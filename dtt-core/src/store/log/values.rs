@@ -67,7 +67,8 @@ impl StoredValues<'_> {
             }
         }
         if index.damaged > 0 {
-            let (count, path) = (index.damaged, self.log.path().display());
+            let count = index.damaged;
+            let path = self.log.path().display();
             tracing::warn!(target: "dtt::topic", "{count} values in the log {path} are damaged");
         }
         Ok(index)

@@ -119,6 +119,7 @@ impl Writer {
             // Nobody waits for this.
             false
         });
+
         let Status { suspends, calls, .. } = *log.status.borrow();
         let suspends = suspends && calls == 0;
         let ending = log.lock().ending;
@@ -128,30 +129,58 @@ impl Writer {
             Some(Ending::Close) => log.lock().has_unwritten_data(),
             Some(Ending::Delete) => true,
         };
-        let write = || match ending {
-            Some(Ending::Delete) => log.file.delete().and_then(|()| Ok(log.journal.lock().unpoisoned().discard()?)),
-            _ => {
-                match self.commit()? {
-                    Commit::Written => self.tend_journal()?,
-                    Commit::Empty => self.tend_files()?,
-                }
-                if trimming::trim(&self.log.reader())? {
-                    self.commit()?;
-                }
-                self.shrink()
-            }
+
+        let write = || self.write_or_delete(ending);
+        let written = if !log.file.is_released() {
+            log.with_repair(write)
+        } else if needs_file {
+            Recovery { log }.reopen().and_then(|()| log.with_repair(write))
+        } else {
+            log.status.borrow().failure.clone().map_or(Ok(()), Err)
         };
-        let written = match log.file.is_released() {
-            false => log.with_repair(write),
-            true if needs_file => Recovery { log }.reopen().and_then(|()| log.with_repair(write)),
-            true => log.status.borrow().failure.clone().map_or(Ok(()), Err),
-        };
+        let is_replaced = written.as_ref().is_err_and(StoreError::is_final);
+        self.handle_outcome(&written, is_replaced);
+
+        if ending.is_some() || suspends || is_replaced {
+            self.release();
+        }
+        if is_replaced {
+            log.lock().withdraw();
+        }
+        log.status.send_modify(|status| {
+            status.commits += 1;
+            status.failure = written.err();
+            status.is_closed = ending.is_some();
+            status.is_suspended = suspends;
+        });
+    }
+
+    fn write_or_delete(&self, ending: Option<Ending>) -> Result<()> {
+        if let Some(Ending::Delete) = ending {
+            self.log.file.delete()?;
+            self.log.journal.lock().unpoisoned().discard()?;
+            return Ok(());
+        }
+
+        match self.commit()? {
+            Commit::Written => self.tend_journal()?,
+            Commit::Empty => self.tend_files()?,
+        }
+        if trimming::trim(&self.log.reader())? {
+            self.commit()?;
+        }
+        self.shrink()
+    }
+
+    /// Reports when a failure begins or ends, and prepares the file for the next attempt.
+    fn handle_outcome(&self, written: &Result<()>, is_replaced: bool) {
+        let log = &self.log;
         let was = log.status.borrow().failure.clone();
         let has_refused_write = log.status.borrow().has_refused_write;
         let was_working = was.is_none() && !has_refused_write;
-        let is_replaced = written.as_ref().is_err_and(StoreError::is_final);
         let is_newly_unrepaired = matches!(written, Err(StoreError::Unrepaired(_))) && !log.is_unrepaired();
-        match &written {
+
+        match written {
             Err(problem) if was_working || is_newly_unrepaired || is_replaced && was.as_ref() != Some(problem) => {
                 tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
             }
@@ -162,6 +191,7 @@ impl Writer {
             }
             _ => {}
         }
+
         if written.is_err() {
             log.file.recover();
         }
@@ -172,16 +202,6 @@ impl Writer {
             // A publisher that finds the journal closed reads the reason here.
             log.status.send_modify(|status| status.failure = written.clone().err());
         }
-        if ending.is_some() || suspends || is_replaced {
-            self.release();
-        }
-        if is_replaced {
-            log.lock().withdraw();
-        }
-        log.status.send_modify(|status| {
-            (status.commits, status.failure, status.is_closed) = (status.commits + 1, written.err(), ending.is_some());
-            status.is_suspended = suspends;
-        });
     }
 
     /// Gives the disk's space back once a log whose `log.size` was lowered is trimmed to that.
@@ -215,16 +235,20 @@ impl Writer {
 
     /// Verifies the journal, and has the database name it. The database has to be verified before, and what was recovered committed.
     fn tend_journal(&self) -> Result<()> {
-        let (log, topic) = (&self.log, &self.log.file.topic);
+        let log = &self.log;
+        let topic = &log.file.topic;
         let Status { on_disk: position, values_on_disk: value, .. } = *log.status.borrow();
         let on_disk = OnDisk { position, value };
         let id = log.journal.lock().unpoisoned().renew(on_disk)?;
+
         let mut rows: Vec<RowChange> = log.lock().salvaged.iter().cloned().map(RowChange::removal).collect();
         rows.extend(id.map(|id| RowChange::of(Kind::Journal, &[topic], Some(id.to_vec()))));
         if !rows.is_empty() {
             log.file.with(|tables| tables.database.write(&Change::Rows(rows)))?;
             log.lock().salvaged.clear();
-            id.into_iter().for_each(|id| log.journal.lock().unpoisoned().named = Some(id));
+            if let Some(id) = id {
+                log.journal.lock().unpoisoned().named = Some(id);
+            }
         }
         Ok(())
     }
@@ -243,6 +267,7 @@ impl Writer {
             if !has_values && !has_sessions && !state.unwritten.progress {
                 return Ok(Commit::Empty);
             }
+
             state.assert_invariants();
             let unwritten = std::mem::take(&mut state.unwritten);
             state.count_records(&unwritten);
@@ -251,12 +276,14 @@ impl Writer {
             let last = OnDisk { position: state.runs.last(), value: state.values.serial };
             (unwritten, std::mem::take(&mut state.values.unwritten), changes, last)
         };
+
         changes.values = self.log.values().seal(&values);
         changes.added.extend(unwritten.entries.iter().map(|(position, entry)| Row {
             position: *position,
             index_keys: self.log.index_keys_of(entry),
             sealed: self.log.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
         }));
+
         if let Err(problem) = catch_corruption(|| write(changes)) {
             let mut state = self.log.lock();
             let later = std::mem::replace(&mut state.unwritten, unwritten);
@@ -269,6 +296,7 @@ impl Writer {
             state.values.unwritten.extend(later);
             return Err(problem);
         }
+
         if let Err(error) = self.log.journal.lock().unpoisoned().checkpoint(last) {
             self.log.note_refused_write(&error.into());
         }
@@ -286,19 +314,20 @@ impl Writer {
     /// Everything but the entries, which are sealed without the lock.
     fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
         let session = |session_id: &SessionId| {
-            let (name, SessionId { author, session, signed }) = (self.log.name_of(session_id), session_id);
-            (
-                name,
-                state
-                    .held
-                    .session(session_id)
-                    .map(|it| self.log.seal(&name, &(author, session, signed, it, &it.annex))),
-            )
+            let name = self.log.name_of(session_id);
+            let SessionId { author, session, signed } = session_id;
+            let held = state.held.session(session_id);
+            let sealed = held.map(|it| self.log.seal(&name, &(author, session, signed, it, &it.annex)));
+            (name, sealed)
         };
+
         let progress =
             Progress { last: state.runs.last(), open_ms: self.log.time(state).open_ms, ..state.progress.clone() };
         let mut records = vec![(Record::Progress, self.log.seal(&[Record::Progress as u8], &progress))];
-        records.extend(unwritten.runs.then(|| (Record::Runs, self.log.seal(&[Record::Runs as u8], &state.runs))));
+        if unwritten.runs {
+            records.push((Record::Runs, self.log.seal(&[Record::Runs as u8], &state.runs)));
+        }
+
         // The deletions come first, since a session that was rebuilt has the same name.
         let deleted = unwritten.damaged_sessions.iter().map(|name| (*name, None));
         let sessions = deleted.chain(unwritten.sessions.iter().map(session)).collect();
@@ -314,7 +343,7 @@ impl Writer {
 
     fn cache(&self, written: Unwritten) {
         let mut state = self.log.lock();
-        state.news.sessions.extend(written.sessions);
+        state.index_changes.sessions.extend(written.sessions);
         for (position, entry) in written.entries {
             if let Entry::Message(message) = &entry
                 && let Some((id, number)) = message.id()
@@ -369,7 +398,8 @@ impl State {
         while is_due(self)
             && let Some((position, entry)) = self.cache.pop_front()
         {
-            (self.cached_after, self.cache_bytes) = (position, self.cache_bytes - entry.size());
+            self.cached_after = position;
+            self.cache_bytes -= entry.size();
         }
     }
 
@@ -379,7 +409,7 @@ impl State {
         for (id, session) in &mut self.held.sessions {
             session.declined = session.seen();
             (session.numbers, session.trimmed, session.unwritten) = Default::default();
-            self.news.sessions.insert(*id);
+            self.index_changes.sessions.insert(*id);
         }
         (self.unwritten, self.pending_bytes, self.metadata.bytes) = Default::default();
         self.pending_messages.clear();

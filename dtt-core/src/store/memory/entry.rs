@@ -94,12 +94,16 @@ impl Entry {
                     bytes.put_u32_le(envelope.len() as u32);
                 }
                 bytes.put_slice(envelope);
-                payload.iter().for_each(|payload| bytes.put_slice(payload));
+                if let Some(payload) = payload {
+                    bytes.put_slice(payload);
+                }
             }
             Self::Gap { session_id, first, end } => {
                 bytes.put_u8(GAP);
                 bytes.put_slice(&session_id.author);
-                [*first, end - first, session_id.session].into_iter().for_each(|number| bytes.put_u64_le(number));
+                bytes.put_u64_le(*first);
+                bytes.put_u64_le(end - first);
+                bytes.put_u64_le(session_id.session);
                 bytes.put_u8(session_id.signed.into());
             }
         }
@@ -109,21 +113,27 @@ impl Entry {
     pub(crate) fn from_bytes(bytes: Vec<u8>) -> Option<Self> {
         let mut rest = Bytes::from(bytes);
         let kind = rest.try_get_u8().ok()?;
-        let (replayed, late) = (kind & REPLAYED != 0, kind & LATE != 0);
+        let replayed = kind & REPLAYED != 0;
+        let late = kind & LATE != 0;
+
         match kind & !(REPLAYED | LATE) {
             0 => Some(Self::Message(Stored { envelope: rest, payload: None, replayed, late })),
             PAYLOAD => {
                 let length = rest.try_get_u32_le().ok()? as usize;
-                let payload = (length <= rest.len()).then(|| rest.split_off(length))?;
+                if length > rest.len() {
+                    return None;
+                }
+                let payload = rest.split_off(length);
                 Some(Self::Message(Stored { envelope: rest, payload: Some(payload), replayed, late }))
             }
             kind @ (OLD_GAP | GAP) => {
                 let mut session_id = SessionId { author: [0; 32], session: 0, signed: true };
                 rest.try_copy_to_slice(&mut session_id.author).ok()?;
-                let (first, count) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
+                let first = rest.try_get_u64_le().ok()?;
+                let count = rest.try_get_u64_le().ok()?;
                 if kind == GAP {
-                    (session_id.session, session_id.signed) =
-                        (rest.try_get_u64_le().ok()?, rest.try_get_u8().ok()? != 0);
+                    session_id.session = rest.try_get_u64_le().ok()?;
+                    session_id.signed = rest.try_get_u8().ok()? != 0;
                 }
                 Some(Self::Gap { session_id, first, end: first.checked_add(count)? })
             }

@@ -129,14 +129,18 @@ impl MemoryStore {
 
     /// These messages in the order of their arrival, but each author's in sequence.
     pub(crate) fn read(&self, wanted: &BTreeMap<SessionId, Ranges>) -> Vec<Bytes> {
-        let (mut found, mut last) = (Vec::new(), ([0; 32], 0));
+        let mut found = Vec::new();
+        let mut last_author = [0; 32];
+        let mut last_rank = 0;
         for (id, numbers) in wanted {
             let Some(session) = self.sessions.get(id) else { continue };
             for (_, (rank, envelope)) in numbers.iter().flat_map(|(first, end)| session.by_number.range(first..end)) {
-                last = (id.author, if last.0 == id.author { last.1.max(*rank) } else { *rank });
-                found.push((last.1, envelope.clone()));
+                last_rank = if last_author == id.author { last_rank.max(*rank) } else { *rank };
+                last_author = id.author;
+                found.push((last_rank, envelope.clone()));
             }
         }
+
         found.sort_by_key(|(rank, _)| *rank);
         found.into_iter().map(|(_, envelope)| envelope).collect()
     }

@@ -153,7 +153,9 @@ impl Session {
     /// Of these numbers, those that were neither stored nor reported.
     pub(crate) fn unreported(&self, first: u64, end: u64) -> Ranges {
         let mut unreported = Ranges::of(first, end).without(&self.numbers).without(&self.trimmed).without(&self.missed);
-        self.damaged.values().for_each(|number| _ = unreported.remove(*number));
+        for number in self.damaged.values() {
+            unreported.remove(*number);
+        }
         unreported
     }
 
@@ -196,10 +198,12 @@ impl Session {
         let at = self.tombstones.partition_point(|it| it.position <= position);
         match self.tombstones[..at].last_mut() {
             Some(last) if is_contiguous && last.is_contiguous && (last.end, last.position + 1) == (first, position) => {
-                (last.end, last.position) = (end, position);
+                last.end = end;
+                last.position = position;
             }
             _ => self.tombstones.insert(at, Tombstone { first, end, position, is_contiguous }),
         }
+
         if self.tombstones.len() > MAX_TOMBSTONES {
             let oldest = self.tombstones.remove(0);
             let next = &mut self.tombstones[0];

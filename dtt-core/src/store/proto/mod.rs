@@ -60,13 +60,17 @@ pub struct Begun {
 pub fn to_frames<T: Serialize>(list: impl IntoIterator<Item = T>) -> Vec<Vec<u8>> {
     // The number of entries comes first, in up to three bytes.
     const MAX_LIST_BYTES: usize = Question::MAX_BYTES - 3;
-    let (mut frames, mut frame, mut count) = (Vec::new(), Vec::new(), 0u32);
+
+    let mut frames = Vec::new();
     let mut close = |frame: &mut Vec<u8>, count: &mut u32| {
         let mut bytes = postcard::to_allocvec(count).unwrap_or_default();
         bytes.append(frame);
         *count = 0;
         frames.push(bytes);
     };
+
+    let mut frame = Vec::new();
+    let mut count = 0u32;
     for entry in list {
         let Some(mut bytes) = postcard::to_allocvec(&entry).ok().filter(|bytes| bytes.len() <= MAX_LIST_BYTES) else {
             continue;
@@ -77,6 +81,7 @@ pub fn to_frames<T: Serialize>(list: impl IntoIterator<Item = T>) -> Vec<Vec<u8>
         frame.append(&mut bytes);
         count += 1;
     }
+
     if count > 0 {
         close(&mut frame, &mut count);
     }
