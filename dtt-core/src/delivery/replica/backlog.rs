@@ -361,17 +361,21 @@ impl Backlog {
 
     /// Takes the messages that are retained for a neighbor out of `wanted`. They are in the order of arrival, but each author's in sequence.
     pub(super) fn read(&self, peer: &PeerId, wanted: &mut BTreeMap<SessionId, Ranges>) -> Vec<Stored> {
-        let (mut found, mut last) = (Vec::new(), ([0; 32], 0));
+        let mut found = Vec::new();
+        let mut last_author = [0; 32];
+        let mut last_at = 0;
         for (id, numbers) in wanted {
             let Some(queue) = self.queues.get(id) else { continue };
             for (first, end) in numbers.within(&self.held_for(peer, id)).iter() {
                 for entry in queue.entries.range(queue.index_of(first)..queue.index_of(end)) {
                     numbers.remove(entry.position.number);
-                    last = (id.author, if last.0 == id.author { entry.at.max(last.1) } else { entry.at });
-                    found.push((last.1, entry.message.clone()));
+                    last_at = if last_author == id.author { entry.at.max(last_at) } else { entry.at };
+                    last_author = id.author;
+                    found.push((last_at, entry.message.clone()));
                 }
             }
         }
+
         found.sort_by_key(|(at, _)| *at);
         found.into_iter().map(|(_, message)| message).collect()
     }
@@ -385,6 +389,13 @@ impl Backlog {
 
     /// Returns the neighbors that gossip has to treat differently.
     pub(super) fn run(&mut self, now: Millis) -> Vec<(PeerId, Flow)> {
+        self.expire_readers(now);
+        let changes = self.update_flows(now);
+        self.update_awaited(now);
+        changes
+    }
+
+    fn expire_readers(&mut self, now: Millis) {
         while let Some((progress_at, id, peer)) = self.by_progress.first().copied()
             && now >= progress_at + ms(timers::BACKLOG_TIMEOUT)
         {
@@ -399,6 +410,9 @@ impl Backlog {
                 None => self.remove_reader(&id, &peer),
             }
         }
+    }
+
+    fn update_flows(&mut self, now: Millis) -> Vec<(PeerId, Flow)> {
         let is_behind = |peer: &PeerId, queue: &Queue| {
             queue.gossip_lag(peer) > self.least_gossip_lag(now, queue) + slack()
                 && (queue.gossip_lag(peer) > self.window / 2
@@ -407,17 +421,18 @@ impl Backlog {
         let change = |(peer, neighbor): (&PeerId, &Neighbor)| {
             // One that has stopped may be paused, and then only gossip reaches it.
             let is_fetching = now < neighbor.active_until && self.busy_queues().any(|queue| is_behind(peer, queue));
-            Some((*peer, if is_fetching { Flow::Fetching } else { Flow::Buffered })).filter(|it| it.1 != neighbor.flow)
+            let flow = if is_fetching { Flow::Fetching } else { Flow::Buffered };
+            (flow != neighbor.flow).then_some((*peer, flow))
         };
         let changes: Vec<_> =
             self.neighbors.iter().filter(|(_, it)| it.retained == Retained::All).filter_map(change).collect();
+
         for (peer, flow) in &changes {
             if *flow == Flow::Fetching {
                 probe::reached("fell_behind");
             }
             self.neighbors.entry(*peer).and_modify(|neighbor| neighbor.flow = *flow);
         }
-        self.update_awaited(now);
         changes
     }
 }

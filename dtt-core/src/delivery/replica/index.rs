@@ -135,6 +135,7 @@ impl Index {
         let wants_history = config.history() > 0 || !config.history_age().is_zero();
         let reach = if wants_history { config.history_age() } else { config.recent() };
         let max_waiting = config.max_payload().saturating_mul(32).saturating_add(MAX_WAITING);
+
         Self {
             own,
             config: config.clone(),
@@ -282,6 +283,7 @@ impl Index {
         if count == 0 {
             return found;
         }
+
         // Each part is sorted by the time of its last message.
         let mut parts = BinaryHeap::new();
         let mut total = 0_u64;
@@ -294,6 +296,7 @@ impl Index {
                 }
             }
         }
+
         let takes_all = count >= total;
         while count > 0
             && let Some((at, id, (first, end), span)) = parts.pop()

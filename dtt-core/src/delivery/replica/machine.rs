@@ -177,6 +177,14 @@ impl Replica {
             max_payload: delivery.max_payload() as u64,
         };
         let required = delivery.keepers().iter().map(|keeper| *keeper.as_bytes()).collect();
+        let table = if !delivery.publish_only() {
+            TableKind::Whole
+        } else if config.values().keys().is_empty() {
+            TableKind::OfLeaf
+        } else {
+            TableKind::Filtered
+        };
+
         Self {
             links: Links::new(own.author, index.has_log(), required),
             scheduler: Scheduler::default(),
@@ -201,11 +209,7 @@ impl Replica {
             log_history: index.has_log().then(|| CatchUp::new(Links::START, Scope::Messages)),
             actions: VecDeque::new(),
             capacity: (index.has_log() && !delivery.publish_only()).then_some(capacity),
-            table: match delivery.publish_only() {
-                false => TableKind::Whole,
-                true if config.values().keys().is_empty() => TableKind::OfLeaf,
-                true => TableKind::Filtered,
-            },
+            table,
             accepts_unsigned: config.unsigned_messages(),
             now: 0,
             offset: 0,
@@ -400,10 +404,12 @@ impl Replica {
         if is_blocked || has_stood_still {
             self.awake_since = self.awake_since.max(now);
         }
+
         self.index.store.memory.trim(now);
         for (peer, flow) in self.index.backlog.run(now) {
             self.actions.push_back(Action::Flow(peer, flow));
         }
+
         self.run_search();
         self.reopen_uploads();
         if !self.is_paused {
@@ -413,6 +419,7 @@ impl Replica {
         if self.startup.run(now, &mut self.index, &self.links, self.search.is_running()) {
             self.run_by(now + ms(timers::TICK));
         }
+
         if !is_blocked {
             self.schedule();
             self.end_histories();
@@ -420,14 +427,17 @@ impl Replica {
         }
         self.answer_confirms();
         self.answer_value_calls();
+
         self.send_ack_mode();
         self.begin_rounds();
         self.tell_caught_up();
+
         // The next run sees whether the disk has recovered, or whether a silent peer is still waited for.
         let is_waiting = is_blocked && !self.is_paused || !self.confirms.is_empty() || !self.syncs.is_empty();
         if is_waiting {
             self.run_by(now + ms(timers::FAR_WAIT));
         }
+
         self.maintain_links();
         self.links.set_idle_aside();
     }

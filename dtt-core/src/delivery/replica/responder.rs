@@ -184,12 +184,14 @@ impl Responder {
         if now >= self.ends_at {
             return Some(Step::End);
         }
+
         // A round that the opener has asked for includes what this node's search finds.
         if self.is_round_due && !replica.is_searching() {
             self.is_round_due = false;
             self.begin_round(replica);
             return None;
         }
+
         if self.next_deadline() <= now {
             self.stage = Stage::SendingBatch;
             return None;

@@ -83,10 +83,8 @@ impl Search {
 
     /// Whether a peer with this status is a witness. One that has not reached the DHT counts only if this node cannot reach it either.
     pub(super) fn is_witness(&self, now: Millis, status: SearchStatus) -> bool {
-        let (State::Running { began, .. }, SearchStatus::Ended { age_ms, has_reached_dht }) = (&self.state, status)
-        else {
-            return false;
-        };
+        let State::Running { began, .. } = &self.state else { return false };
+        let SearchStatus::Ended { age_ms, has_reached_dht } = status else { return false };
         now - (age_ms as Millis) < *began && (has_reached_dht || self.findings.lookup == Lookup::Unanswered)
     }
 

@@ -217,6 +217,7 @@ fn merge(session: &mut Session, now: Millis, have: &Have) -> bool {
         let claimed_end = marks(now, have).map(|(end, _)| end).max().unwrap_or(0);
         session.timeline.retain(|end| end > claimed_end);
     }
+
     let is_estimate = session.is_measured && !have.is_measured;
     for (end, at) in marks(now, have) {
         if !is_estimate {
@@ -226,6 +227,7 @@ fn merge(session: &mut Session, now: Millis, have: &Have) -> bool {
             session.timeline.note(end, session.timeline.last().map_or(at, |last| at.max(last + 1)));
         }
     }
+
     session.is_measured |= have.is_measured;
     session.is_announced = true;
     session.author_has_log = session.author_has_log.or(have.author_has_log);

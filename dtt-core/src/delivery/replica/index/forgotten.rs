@@ -48,11 +48,13 @@ impl Index {
     /// Stops waiting for these messages, unless live subscribers get them.
     pub(super) fn pass_forgotten(&mut self, id: &SessionId) {
         let end = self.forgotten_end(id);
-        let (Some(log), Some(session)) = (&self.store.log, self.sessions.get_mut(id)) else { return };
+        let Some(log) = &self.store.log else { return };
+        let Some(session) = self.sessions.get_mut(id) else { return };
         session.positions.pass_forgotten(end);
         if end <= session.logged_end || !session.is_owed_to_log {
             return;
         }
+
         session.logged_end = end;
         if end < session.end() {
             // The log gets a record of this session anyway. With the gap in it, a restart does not repeat the report.

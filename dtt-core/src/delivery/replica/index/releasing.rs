@@ -119,6 +119,7 @@ impl Index {
             if number >= end || is_early && self.config.in_order() {
                 return;
             }
+
             from = number + 1;
             match slot {
                 Slot::Ready(_) if !self.backlog.may_deliver(now, &id) => return,
@@ -126,6 +127,7 @@ impl Index {
                 Slot::Declined | Slot::Delivered if is_early => continue,
                 _ => {}
             }
+
             let slot = std::mem::replace(slot, Slot::Delivered);
             self.waiting_bytes -= slot.size();
             if is_early {
@@ -134,11 +136,13 @@ impl Index {
                 session.waiting.remove(&number);
                 session.positions.pass(number);
             }
+
             self.changed.insert(id);
             // A log acknowledges with its commit.
             if self.store.log.is_none() {
                 self.acknowledged.insert(id);
             }
+
             // A message below the next number fills a gap that was given up. Only the log takes it.
             let is_live = number >= next && number >= session.positions.floor();
             match slot {

@@ -125,6 +125,7 @@ impl Replica {
         let is_asking = has_met && self.catch_ups().any(CatchUp::is_asking);
         let sources = self.sources();
         let needs_keepers = self.catch_ups().any(|it| it.is_asking() && it.needs_listed_keepers(&sources));
+
         if has_met && needs_keepers || self.demand.awaits_keepers {
             self.directory.link_to_all(self.now, &mut self.links);
         }
@@ -134,6 +135,7 @@ impl Replica {
         {
             self.run_by(deadline);
         }
+
         if is_asking {
             let is_source = |link: &Link| link.is_keeper() || link.source_for(Stamp::MAX).is_some();
             for peer in self.links.active_peers(|link| !link.is_neighbor() && is_source(link) && link.is_connected()) {
@@ -145,6 +147,7 @@ impl Replica {
                 self.links.need(self.now, keeper);
             }
         }
+
         let keepers = self.directory.others().filter(|_| self.demand.follows_keepers);
         for peer in keepers.chain(self.demand.writers.iter().copied()) {
             self.links.open(peer);
@@ -277,31 +280,40 @@ impl Replica {
         if self.index.phase == Phase::Joining {
             return;
         }
-        if let Some(mut history) = self.history.take() {
-            let has_heard_all = history.has_heard_all(&self.sources());
-            let state = if has_heard_all { History::Fetching } else { History::Collecting };
-            // The gaps that have waited for the sources are judged again.
-            if std::mem::replace(&mut self.index.window.history, state) != state {
-                self.run_by(self.now);
-            }
-            if history.has_ended(&self.index, &self.sources()) {
-                if history.is_partial(&self.links) || self.startup.is_history_truncated(&self.index) {
-                    self.index.outputs.push_back(Output::Lagged);
-                }
-                self.index.outputs.push_back(Output::HistoryEnd);
-                self.index.window.history = History::Ended;
-                self.index.enter(self.now, Phase::Live);
-            } else {
-                self.history = Some(history);
-            }
+        self.end_live_history();
+        self.end_log_history();
+    }
+
+    fn end_live_history(&mut self) {
+        let Some(mut history) = self.history.take() else { return };
+        let has_heard_all = history.has_heard_all(&self.sources());
+        let state = if has_heard_all { History::Fetching } else { History::Collecting };
+        // The gaps that have waited for the sources are judged again.
+        if self.index.window.history != state {
+            self.index.window.history = state;
+            self.run_by(self.now);
         }
-        if let Some((mut history, log)) = self.log_history.take().zip(self.index.store.log.clone()) {
-            if history.has_ended(&self.index, &self.sources()) {
-                self.report_forgotten(&history);
-                log.mark_caught_up(history.is_partial(&self.links));
-            } else {
-                self.log_history = Some(history);
+
+        if history.has_ended(&self.index, &self.sources()) {
+            if history.is_partial(&self.links) || self.startup.is_history_truncated(&self.index) {
+                self.index.outputs.push_back(Output::Lagged);
             }
+            self.index.outputs.push_back(Output::HistoryEnd);
+            self.index.window.history = History::Ended;
+            self.index.enter(self.now, Phase::Live);
+        } else {
+            self.history = Some(history);
+        }
+    }
+
+    fn end_log_history(&mut self) {
+        let Some(mut history) = self.log_history.take() else { return };
+        let Some(log) = self.index.store.log.clone() else { return };
+        if history.has_ended(&self.index, &self.sources()) {
+            self.report_forgotten(&history);
+            log.mark_caught_up(history.is_partial(&self.links));
+        } else {
+            self.log_history = Some(history);
         }
     }
 

@@ -48,6 +48,7 @@ impl Replica {
         if let Some(link) = self.links.get_mut(&peer) {
             link.end_neighborhood(clock);
         }
+
         let reasons = self.reasons(&peer);
         let is_source = reasons.contains(Reason::Source);
         match departure {
@@ -62,6 +63,7 @@ impl Replica {
             _ if reasons.contains(Reason::Visit) || self.is_keeper_worth_a_dial(&peer) => self.redial(peer),
             _ => self.close_link(peer),
         }
+
         if departure == Departure::Dead && self.catch_ups().any(CatchUp::is_asking) {
             if let Some(link) = self.links.get_mut(&peer) {
                 link.declare_dead(clock);
@@ -71,6 +73,7 @@ impl Replica {
         if departure == Departure::Left {
             self.directory.note_left(&peer);
         }
+
         self.remove_reader(&peer, departure);
         self.isolated_since = (!self.has_neighbors()).then_some(self.now);
         // A paused node without neighbors sets no timer.
@@ -111,10 +114,12 @@ impl Replica {
                 self.close_link(peer);
                 continue;
             }
+
             let link = self.links.open(peer);
             if link.fetch.want.is_some() {
                 link.need(now);
             }
+
             let is_neighbor = link.is_neighbor();
             if link.watch().is_none() {
                 let watch_at = link.watch_at(now);

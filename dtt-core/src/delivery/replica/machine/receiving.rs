@@ -33,11 +33,13 @@ impl Replica {
             self.index.vacate(&id, number);
             return false;
         }
+
         self.load();
         self.evict();
         if verified.is_for_neighbors {
             return self.index.receive_direct(now, id, number, message.clone());
         }
+
         let published = match arrival {
             Arrival::Gossip => self.admit_gossip(verified),
             Arrival::Response(task) => self.admit_response(verified, task),
@@ -52,6 +54,7 @@ impl Replica {
             self.index.touch(id);
             return false;
         }
+
         let slot = match payload {
             None => Slot::Ready(message.clone().into()),
             Some(payload) if payload.length > self.index.config.max_payload() as u64 => Slot::Declined,
@@ -64,11 +67,13 @@ impl Replica {
         if is_new && !self.syncs.is_empty() && !matches!(arrival, Arrival::Response(_)) {
             self.run_by(now);
         }
+
         let Some(session) = self.index.sessions.get_mut(&id) else { return is_new };
         if is_gossip {
             session.gossiped_at = Some(now);
             session.source = *message.delivered_from.as_bytes();
         }
+
         // Logs behind weaker members may have given this message up, or never heard of it. An advertisement makes them visit.
         let is_old = session.timeline.time_of(number).is_some_and(|at| now - at > ms(timers::FAR_WAIT));
         if is_new && is_fetched_for_log && is_old && self.has_weaker_neighbor {
@@ -96,12 +101,14 @@ impl Replica {
         let link = self.links.get_mut(&task.peer)?;
         let is_legacy = link.is_legacy();
         let has_room = self.index.has_room_for(&id, number) || link.watch_number() == Some(task.number);
+
         let mut has_progress = false;
         if let Some(want) = link.fetch.want.as_mut().filter(|want| want.number == task.number) {
             let was_wanted = want.sessions.get_mut(&id).is_some_and(|numbers| numbers.remove(number));
             want.has_progress |= was_wanted && has_room;
             has_progress = want.has_progress;
         }
+
         // A response can be requested again, so it must not fill the buffer and force a gap. A response without progress is read to its
         // end, which shows what the peer lacks. Otherwise the same request would follow.
         if !has_room {
@@ -110,6 +117,7 @@ impl Replica {
             }
             return None;
         }
+
         if !is_legacy || self.index.sessions.get(&id).is_some_and(|session| session.is_measured) {
             return Some(self.now);
         }
@@ -169,6 +177,7 @@ impl Replica {
         let is_complete = end == WantEnd::Complete;
         let Some(link) = self.links.get_mut(&task.peer) else { return };
         let Some(want) = link.fetch.want.take_if(|want| want.number == task.number) else { return };
+
         link.fetch.timeouts = if is_complete { 0 } else { link.fetch.timeouts + 1 };
         // An earlier release is asked blindly, so it is no fault if it has nothing.
         let is_excused = is_complete && link.is_legacy() || end == WantEnd::Slow;
@@ -181,12 +190,14 @@ impl Replica {
             link.fetch.want_at = now + ms(timers::WANT_BACKOFF.delay(link.fetch.strikes));
             link.fetch.strikes += 1;
         }
+
         for (id, unsent) in &want.sessions {
             if is_complete && !unsent.is_empty() {
                 link.fail(now, *id, unsent);
             }
             self.index.touch(*id);
         }
+
         // Gossip does not pass fetched messages on, so the neighbors may be waiting for these Haves.
         if want.has_progress {
             self.index.changed.extend(want.sessions.keys());

@@ -36,27 +36,27 @@ impl Replica {
         self.load();
         self.note_accepted_clock();
         self.is_mixed |= !watch.has_log;
+
         let task = self.new_task(peer);
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
         self.watcher_calls(peer);
         self.set_ack_mode(task, watch.ack_mode);
+
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());
         if let Some(end) = own_end {
             self.watchers.uploads.insert(peer, end);
             self.run_by(self.now);
         }
+
         let forgotten = self.index.forgotten.map(|it| (it.id, it.end, age(self.now, it.published_at)));
-        (
-            task,
-            Hello {
-                keeper: self.capacity,
-                forgotten,
-                sends_caught_up: own_end.is_some(),
-                takes_ack_mode: true,
-                reports_downloads: watch.wants_downloads,
-            },
-            reconciler,
-        )
+        let hello = Hello {
+            keeper: self.capacity,
+            forgotten,
+            sends_caught_up: own_end.is_some(),
+            takes_ack_mode: true,
+            reports_downloads: watch.wants_downloads,
+        };
+        (task, hello, reconciler)
     }
 
     pub(in crate::delivery::replica) fn set_ack_mode(&mut self, task: TaskId, mode: AckMode) {

@@ -81,10 +81,12 @@ impl Replica {
         if let Replay::Unobserved { catch_up, began } | Replay::Observed { catch_up, began } = &mut replay
             && catch_up.has_ended(&self.index, &sources)
         {
-            replay = Replay::Ended(match catch_up.may_lack_old_values(&sources) {
-                true => Replayed::WrittenBefore(self.to_unix(*began) as u64),
-                false => Replayed::None,
-            });
+            let replayed = if catch_up.may_lack_old_values(&sources) {
+                Replayed::WrittenBefore(self.to_unix(*began) as u64)
+            } else {
+                Replayed::None
+            };
+            replay = Replay::Ended(replayed);
         }
         for (call, catch_up) in calls.extract_if(.., |_, catch_up| catch_up.has_ended(&self.index, &sources)) {
             let outcome =

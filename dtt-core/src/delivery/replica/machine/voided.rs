@@ -14,9 +14,10 @@ use crate::{
 impl Replica {
     /// Takes a message that the store holds out of this node's offers, or offers it again.
     pub(crate) fn set_voided(&mut self, id: SessionId, number: u64, is_voided: bool) {
-        let has_changed = match is_voided {
-            true => self.index.voided.entry(id).or_default().insert(number),
-            false => self.index.voided.get_mut(&id).is_some_and(|voided| voided.remove(number)),
+        let has_changed = if is_voided {
+            self.index.voided.entry(id).or_default().insert(number)
+        } else {
+            self.index.voided.get_mut(&id).is_some_and(|voided| voided.remove(number))
         };
         if has_changed {
             self.index.changed.insert(id);
@@ -40,7 +41,8 @@ impl Replica {
 
     /// An author's envelopes in memory.
     pub(crate) fn cached_of(&self, author: PeerId) -> Vec<Bytes> {
-        let (sessions, memory) = (self.index.sessions.range(sessions_of(author, 0)), &self.index.store.memory);
+        let sessions = self.index.sessions.range(sessions_of(author, 0));
+        let memory = &self.index.store.memory;
         memory.read(&sessions.map(|(id, _)| (*id, memory.numbers(id))).collect())
     }
 

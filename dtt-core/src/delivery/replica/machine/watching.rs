@@ -30,6 +30,7 @@ impl Replica {
         let has_other_host = self.has_other_host(&task.peer);
         let own_from = self.own_from();
         let offered = self.offered_earlier_runs();
+
         // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
         let needs_receipts = |id: &SessionId| {
             let is_awaited = id.session >= own_from || offered.contains(id);
@@ -40,6 +41,7 @@ impl Replica {
             Vec::from_iter(earlier.map(|id| id.author).collect::<BTreeSet<_>>())
         });
         let only_authors = only_authors.filter(|authors| authors.len() <= MAX_AUTHORS);
+
         // A leaf that takes no messages has only its own to offer.
         let is_of_leaf = self.links.get(&task.peer).is_some_and(|link| link.kind() == NeighborKind::Leaf);
         let compared = if is_of_leaf {
@@ -49,6 +51,7 @@ impl Replica {
         };
         let compared = compared.map(|(id, _)| id).filter(|id| only_authors.is_none() && !needs_receipts(id));
         let summary = watchers::summary(&self.index, has_log, compared);
+
         let since = (self.index.window.since - ms(timers::RELAY_HORIZON)).min(self.index.log_reach());
         let mut watch = Watch {
             has_log,
@@ -63,6 +66,7 @@ impl Replica {
             only_authors,
             ack_mode: self.ack_mode,
         };
+
         let round = self.links.clock();
         let now = self.now;
         if let Some(link) = self.watched(task) {
@@ -126,6 +130,7 @@ impl Replica {
     /// A peer has responded, and so has accepted this node's clock.
     pub(crate) fn hello(&mut self, task: TaskId, hello: Hello, is_legacy: bool) {
         let own_from = self.own_from();
+
         // The time of the newest session that the peer has dropped, if this node does not know that session.
         let forgotten = hello.forgotten.filter(|_| self.takes_messages());
         let is_known = |id, end| self.index.sessions.get(&id).is_some_and(|it| it.has_ages_until(end));
@@ -139,10 +144,12 @@ impl Replica {
         {
             self.index.outputs.push_back(Output::Lagged);
         }
+
         let stamp = self.links.tick();
         let Some(link) = self.watched(task) else { return };
         link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
         let misses_a_call = link.omits_acks_of(own_from);
+
         self.directory.note_response(&task.peer);
         self.note_reader(task.peer, hello.reports_downloads);
         self.is_mixed |= hello.keeper.is_none();
@@ -185,6 +192,7 @@ impl Replica {
         let now = self.now;
         let id = have.id;
         self.note_settled(&task.peer, id, have.settled);
+
         if id.author == self.index.own.author || self.index.store.has_published(&id) {
             self.note_stored_by(&task.peer, have);
             let link = self.links.get_mut(&task.peer).filter(|link| link.watch_number() == Some(task.number));
@@ -194,9 +202,11 @@ impl Replica {
         if id == self.index.own && is_keeper && !self.ledger.has_conflict(id, task.peer) {
             self.watchers.skip_stored(&task.peer, have, &self.index);
         }
+
         if id == self.index.own || !id.signed && !self.accepts_unsigned || !self.takes_messages() {
             return;
         }
+
         let mut is_from_before_meeting = false;
         if let Some(link) = self.watched(task) {
             link.fetch.claims.insert(id);
@@ -208,6 +218,7 @@ impl Replica {
             offer.unlogged = have.trimmed.with(&have.declined);
             is_from_before_meeting = !link.is_reconciled();
         }
+
         self.is_mixed |= have.author_has_log == Some(false);
         // Gossip does not bring what a peer had before the two met.
         let request_at = if is_from_before_meeting { now } else { now + ms(timers::REORDER_WAIT) };
