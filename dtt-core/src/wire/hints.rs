@@ -70,7 +70,8 @@ pub(super) fn encode_within<'a>(
 ) -> Vec<u8> {
     let mut out = Vec::new();
     for (owner, hint) in hints {
-        let (Some(owner), Some((kind, value))) = (owner_bits(owner), encode_value(hint)) else { continue };
+        let Some(owner) = owner_bits(owner) else { continue };
+        let Some((kind, value)) = encode_value(hint) else { continue };
         let magic = if out.is_empty() { MAGIC.len() } else { 0 };
         if out.len() + magic + 2 + value.len() > limit {
             break;

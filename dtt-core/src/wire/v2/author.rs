@@ -68,9 +68,10 @@ impl Author {
     }
 
     fn envelope(&self, head: &Head, payload: &[u8]) -> Bytes {
-        match self.signs {
-            true => Envelope::sign(&self.topic, &self.key, head, payload),
-            false => Envelope::claim(self.key.verifying_key().as_bytes(), head, payload),
+        if self.signs {
+            Envelope::sign(&self.topic, &self.key, head, payload)
+        } else {
+            Envelope::claim(self.key.verifying_key().as_bytes(), head, payload)
         }
     }
 }

@@ -152,6 +152,7 @@ impl Envelope {
             Some(_) => return Err(EnvelopeError::Magic),
             None => return Err(EnvelopeError::TooShort { size, limit: HEAD }),
         }
+
         let Some((head, _)) = bytes.split_first_chunk::<HEAD>() else {
             return Err(EnvelopeError::TooShort { size, limit: HEAD });
         };
@@ -159,6 +160,7 @@ impl Envelope {
         if flags & !(NEIGHBORS_ONLY | UNSIGNED | DETACHED) != 0 && flags != BATCHED {
             return Err(EnvelopeError::Flags(flags));
         }
+
         let signed = flags & UNSIGNED == 0;
         let end = if signed {
             let (body, proof, signature) = split_signed(&bytes).ok_or(if size < Self::OVERHEAD {
@@ -203,19 +205,21 @@ impl Envelope {
             write(&mut body, BATCHED, key.verifying_key().as_bytes(), head, payload);
             body
         };
+
         let mut envelopes = Vec::with_capacity(messages.len());
         for batch in messages.chunks(1 << merkle::MAX_DEPTH) {
             if let [(head, payload)] = batch {
                 envelopes.push(Self::sign(topic, key, head, payload));
                 continue;
             }
+
             let bodies: Vec<Vec<u8>> = batch.iter().map(body).collect();
             let (root, proofs) = merkle::build(bodies.iter().map(|body| merkle::leaf(body)).collect());
             let signature = key.sign(&[BATCH_DOMAIN, &topic.hash(), &root].concat()).to_bytes();
             for (mut bytes, proof) in bodies.into_iter().zip(proofs) {
-                [proof.as_flattened(), &[proof.len() as u8], &signature]
-                    .iter()
-                    .for_each(|part| bytes.extend_from_slice(part));
+                bytes.extend_from_slice(proof.as_flattened());
+                bytes.push(proof.len() as u8);
+                bytes.extend_from_slice(&signature);
                 envelopes.push(bytes.into());
             }
         }
@@ -275,8 +279,10 @@ fn read(bytes: &[u8; HEAD]) -> (u8, [u8; 32], Head) {
     };
     let mut author = [0; 32];
     author.copy_from_slice(&bytes[2..34]);
-    let (neighbors_only, detached) = (bytes[1] & NEIGHBORS_ONLY != 0, bytes[1] & DETACHED != 0);
-    (bytes[1], author, Head { session: number(0), number: number(1), sent_ms: number(2), neighbors_only, detached })
+    let flags = bytes[1];
+    let neighbors_only = flags & NEIGHBORS_ONLY != 0;
+    let detached = flags & DETACHED != 0;
+    (flags, author, Head { session: number(0), number: number(1), sent_ms: number(2), neighbors_only, detached })
 }
 
 /// Head and payload, the Merkle proof if there is one, and the signature.

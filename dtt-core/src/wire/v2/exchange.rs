@@ -85,7 +85,9 @@ impl Part {
         match self {
             Self::Offers(numbers) => {
                 bytes.put_u8(0);
-                numbers.iter().for_each(|number| bytes.put_u32_le(*number));
+                for number in numbers {
+                    bytes.put_u32_le(*number);
+                }
             }
             Self::Piece(number, piece) => {
                 bytes.reserve(5 + piece.len());

@@ -22,10 +22,16 @@ pub(super) fn root(leaf: Hash, proof: &[Hash]) -> Hash {
 /// The root, and each leaf's proof. A node without a sibling moves up as it is.
 #[cfg(feature = "net")]
 pub(super) fn build(mut level: Vec<Hash>) -> (Hash, Vec<Vec<Hash>>) {
-    let (mut proofs, mut depth) = (vec![Vec::new(); level.len()], 0);
+    let mut proofs = vec![Vec::new(); level.len()];
+    let mut depth = 0;
     while level.len() > 1 {
-        proofs.iter_mut().enumerate().for_each(|(at, proof)| proof.extend(level.get((at >> depth) ^ 1)));
-        (level, depth) = (level.chunks(2).map(|pair| root(pair[0], &pair[1..])).collect(), depth + 1);
+        for (at, proof) in proofs.iter_mut().enumerate() {
+            if let Some(sibling) = level.get((at >> depth) ^ 1) {
+                proof.push(*sibling);
+            }
+        }
+        level = level.chunks(2).map(|pair| root(pair[0], &pair[1..])).collect();
+        depth += 1;
     }
     (level.first().copied().unwrap_or_default(), proofs)
 }

@@ -53,7 +53,8 @@ impl PeriodKeys {
         if record.topic() != self.topic {
             return Err(RecordError::Topic);
         }
-        let (found, accepted) = (record.unix_minute(), accepted_minutes(unix_seconds));
+        let found = record.unix_minute();
+        let accepted = accepted_minutes(unix_seconds);
         if !accepted.contains(&found) {
             return Err(RecordError::Age { found, earliest: *accepted.start(), latest: *accepted.end() });
         }

@@ -87,12 +87,14 @@ fn stretch(name: &[u8], secret: &[u8]) -> Result<Zeroizing<[u8; 32]>> {
     let length = (name.len() as u64).to_le_bytes();
     let salt = Sha256::new().chain_update(b"dtt/2 stretch").chain_update(length).chain_update(name).finalize();
     let params = Params::new(MEMORY_KIB, PASSES, 1, Some(32)).expect("constants within Argon2's limits");
+
     let mut out = Zeroizing::new([0; 32]);
     let mut memory = Vec::new();
     memory
         .try_reserve_exact(RESERVED_KIB)
         .map_err(|error| Error::Internal(format!("the secret could not be stretched: {error}")))?;
     memory.resize(params.block_count(), Block::new());
+
     let hashed = Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into_with_memory(
         secret,
         &salt[..16],
@@ -100,6 +102,7 @@ fn stretch(name: &[u8], secret: &[u8]) -> Result<Zeroizing<[u8; 32]>> {
         &mut memory,
     );
     memory.iter_mut().zeroize();
+
     hashed.map_err(|error| match error {
         argon2::Error::PwdTooLong => {
             Error::argument("secret", format!("{} bytes, the limit is {} bytes", secret.len(), argon2::MAX_PWD_LEN))

@@ -28,12 +28,19 @@ pub(super) fn encode(ticket: &Ticket) -> Zeroizing<Vec<u8>> {
         (_, None) => MANAGED,
         _ => INVITATION,
     });
+
     out.extend_from_slice(ticket.root.as_bytes());
-    ticket.owner().iter().for_each(|owner| out.extend_from_slice(owner.as_bytes()));
-    ticket.token.iter().for_each(|token| out.extend_from_slice(&**token));
+    if let Some(owner) = ticket.owner() {
+        out.extend_from_slice(owner.as_bytes());
+    }
+    if let Some(token) = &ticket.token {
+        out.extend_from_slice(&**token);
+    }
+
     let name = ticket.name.as_deref().unwrap_or_default();
     out.push(name.len() as u8);
     out.extend_from_slice(name.as_bytes());
+
     out.push(ticket.nodes.len() as u8);
     for node in &ticket.nodes {
         out.extend_from_slice(node.id.as_bytes());
@@ -52,20 +59,24 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ticket, TicketError> {
     if !(ORDINARY..=INVITATION).contains(&version) {
         return Err(TicketError::Version(version));
     }
+
     let mut root = Root::from_bytes(rest.array()?);
     if version != ORDINARY {
         let owner = EndpointId::from_bytes(rest.array()?);
         root.1 = Some(owner.or(Err(TicketError::Content("its owner is not a valid Ed25519 public key")))?);
     }
-    let token = (version == INVITATION).then(|| rest.array().copied().map(Zeroizing::new)).transpose()?;
+    let token = if version == INVITATION { Some(Zeroizing::new(*rest.array()?)) } else { None };
+
     let length = rest.byte()?;
     let name = std::str::from_utf8(rest.bytes(length)?).map_err(|_| TicketError::Content("its name is not UTF-8"))?;
     let name = checked_name(name).map_err(|_| TicketError::Content("its name has a control character"))?;
+
     let count = usize::from(rest.byte()?);
     if count > Ticket::MAX_NODES {
         return Err(TicketError::Content("it names more than 8 nodes"));
     }
     let nodes = (0..count).map(|_| node(&mut rest)).collect::<Result<_, _>>()?;
+
     if !rest.0.is_empty() {
         return Err(TicketError::Content("it has bytes after its nodes"));
     }
@@ -79,13 +90,17 @@ fn node(rest: &mut Reader<'_>) -> Result<EndpointAddr, TicketError> {
     if count > Ticket::MAX_ADDRESSES {
         return Err(TicketError::Content("a node has more than 8 addresses"));
     }
+
     let mut node = EndpointAddr::new(id);
     for _ in 0..count {
-        let (kind, length) = (rest.byte()?, rest.byte()?);
+        let kind = rest.byte()?;
+        let length = rest.byte()?;
         let hint = hints::decode_value(kind, rest.bytes(length)?, 0)
             .map_err(|_| TicketError::Content("an address of a node is malformed"))?;
         match hint {
-            Some(AddressHint::Ip(address)) => drop(node.addrs.insert(TransportAddr::Ip(address))),
+            Some(AddressHint::Ip(address)) => {
+                node.addrs.insert(TransportAddr::Ip(address));
+            }
             Some(AddressHint::Relay(url)) => {
                 let url = url.parse().map_err(|_| TicketError::Content("a relay of a node is not a URL"))?;
                 node.addrs.insert(TransportAddr::Relay(url));

@@ -34,6 +34,7 @@ pub(super) fn decode(text: &str) -> Result<Zeroizing<Vec<u8>>, TicketError> {
     if !prefix.eq_ignore_ascii_case(PREFIX) {
         return Err(TicketError::Prefix);
     }
+
     if text.len() > Ticket::MAX_CHARACTERS {
         return Err(TicketError::TooLong { size: text.chars().count() });
     }
@@ -46,11 +47,13 @@ pub(super) fn decode(text: &str) -> Result<Zeroizing<Vec<u8>>, TicketError> {
     if size < Ticket::MIN_CHARACTERS {
         return Err(TicketError::TooShort { size });
     }
+
     let bytes = BASE32_NOPAD_NOCASE.decode(digits.as_bytes()).map_err(|error| match error.kind {
         DecodeKind::Length | DecodeKind::Padding => TicketError::Length { size },
         DecodeKind::Symbol | DecodeKind::Trailing => TicketError::Checksum,
     })?;
     let mut bytes = Zeroizing::new(bytes);
+
     let end = bytes.len() - CHECKSUM;
     if bytes[end..] != checksum(&bytes[..end]) {
         return Err(TicketError::Checksum);
