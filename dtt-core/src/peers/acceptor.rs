@@ -37,6 +37,7 @@ impl Acceptor {
         older.retain(|(connection, _)| connection.id() != new.id());
         older.sort_by_key(|(_, since)| std::cmp::Reverse(*since));
         older.truncate(MAX_PROBED);
+
         // If a peer that dialed us before dials again, it has no use for its earlier connection. So only our own dials
         // count.
         let young = |(connection, since): &(Connection, Instant)| {
@@ -45,6 +46,7 @@ impl Acceptor {
         if older.is_empty() || older.iter().any(young) {
             return;
         }
+
         // Unless the failure detector is sure already, its verdict would come too late for the join that waits.
         if !self.peers.is_gone(&peer) {
             let live = join_all(older.iter().map(|(connection, _)| is_alive(connection, new))).await;
@@ -52,8 +54,11 @@ impl Acceptor {
                 return exchange_hints(&older[alive].0, new);
             }
         }
+
         tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer is back, its old connections are closed");
-        older.iter().for_each(|(connection, _)| self.peers.close_dead(connection));
+        for (connection, _) in &older {
+            self.peers.close_dead(connection);
+        }
         sleep(timers::MIN_TEARDOWN_WAIT).await;
         // If the topics take longer, the new connection is handed over all the same.
         let _ = timeout(timers::MAX_TEARDOWN_WAIT, self.peers.usage().lost(&peer)).await;

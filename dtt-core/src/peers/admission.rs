@@ -50,6 +50,12 @@ impl State {
         self.to_compare.as_ref().is_some_and(|queue| !self.comparing.insert(peer) || queue.send(peer).is_ok())
     }
 
+    fn wake_all(&self) {
+        for (_, waker) in self.streams.values() {
+            waker.wake_by_ref();
+        }
+    }
+
     /// Has the streams of a peer ask again, or denies them.
     fn wake(&mut self, peer: &PeerId, denies: bool) {
         self.streams.retain(|_, (other, waker)| {
@@ -64,11 +70,15 @@ impl State {
 impl Admission {
     /// Also returns the peers for which streams wait. Each gets one [`Admission::compared`].
     pub(crate) fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<PeerId>) {
-        let ((queue, waiting), (admitted, streams, comparing)) = (mpsc::unbounded_channel(), Default::default());
-        (
-            Arc::new(Self(State { admitted, streams, next_stream: 0, comparing, to_compare: Some(queue) }.into())),
-            waiting,
-        )
+        let (queue, waiting) = mpsc::unbounded_channel();
+        let state = State {
+            admitted: BTreeMap::new(),
+            streams: BTreeMap::new(),
+            next_stream: 0,
+            comparing: BTreeSet::new(),
+            to_compare: Some(queue),
+        };
+        (Arc::new(Self(Mutex::new(state))), waiting)
     }
 
     /// This node has another list. Writes wait until their peer has it too, which is also how it spreads.
@@ -83,7 +93,7 @@ impl Admission {
                 state.compare(peer);
             }
         }
-        state.streams.values().for_each(|(_, waker)| waker.wake_by_ref());
+        state.wake_all();
     }
 
     /// A listed peer has this node's present list.
@@ -104,7 +114,7 @@ impl Admission {
     pub(crate) fn close(&self) {
         let mut state = self.lock();
         state.to_compare = None;
-        state.streams.values().for_each(|(_, waker)| waker.wake_by_ref());
+        state.wake_all();
     }
 
     pub(crate) fn permit(self: &Arc<Self>, peer: EndpointId, direction: Direction) -> StreamPermit {

@@ -121,6 +121,7 @@ impl Connections {
     pub(crate) fn close_unused(&self, usage: &PeerUsage) {
         let now = Instant::now();
         let mut all = self.lock();
+
         // Upgrading a handle takes the connection's locks, so it is done once.
         let mut open = Vec::with_capacity(all.len());
         let mut accepted = Vec::new();
@@ -135,6 +136,7 @@ impl Connections {
             open.push(connection);
             true
         });
+
         for (established, connection) in all.iter().zip(open).filter(|(_, connection)| connection.is_gossip()) {
             let peer = connection.remote_id();
             // A node dials again only if it has no use for its older connections to us. If it dialed two at the same
@@ -203,7 +205,8 @@ impl Watched {
         // Sent frames count as well: they may be in progress.
         let frames = connection.counters().stream;
         if frames != self.frames {
-            (self.frames, self.active_at) = (frames, now);
+            self.frames = frames;
+            self.active_at = now;
         }
         self.unused = if is_neighbor { 0 } else { self.unused + 1 };
         self.quiet = if is_neighbor || self.active_at == now { 0 } else { self.quiet + 1 };

@@ -32,7 +32,8 @@ pub(crate) struct Established {
 impl Established {
     pub(crate) fn new(connection: Connection) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let (number, parking) = (NEXT.fetch_add(1, Ordering::Relaxed), Arc::new(Semaphore::new(MAX_PARKED_STREAMS)));
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let parking = Arc::new(Semaphore::new(MAX_PARKED_STREAMS));
         Self { connection, number, parking, probed: None, is_dead: Arc::default(), is_confirmed: Arc::default() }
     }
 

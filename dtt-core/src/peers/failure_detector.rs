@@ -40,7 +40,9 @@ impl Peer {
         // The counts of several connections are added up, and fall when one of them ends.
         let answered = acks != self.acks || sent < self.sent;
         if answered {
-            (self.acks, self.sent, self.since) = (acks, sent, None);
+            self.acks = acks;
+            self.sent = sent;
+            self.since = None;
         } else if sent > self.sent {
             self.since.get_or_insert(now);
         }
@@ -49,6 +51,11 @@ impl Peer {
 
     fn unanswered(&self, now: Instant) -> Duration {
         self.since.map_or(Duration::ZERO, |since| now - since)
+    }
+
+    /// Whether this peer was silent already when another one `answered`.
+    fn was_silent_at(&self, answered: Option<Instant>) -> bool {
+        self.since.zip(answered).is_some_and(|(since, at)| at > since)
     }
 }
 
@@ -72,15 +79,32 @@ struct Counts {
     round_trip: Duration,
 }
 
+impl Counts {
+    fn grace_period(&self) -> Duration {
+        timers::SUSPECT_AFTER + self.round_trip * ROUND_TRIPS
+    }
+}
+
 impl Detector {
     /// Updates all peers. Returns the verdicts, and the peers to probe.
     fn poll(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> (Vec<Verdict>, Vec<EndpointId>) {
-        let (mut verdicts, mut probes) = (Vec::new(), Vec::new());
+        let mut verdicts = self.update_peers(counts, now);
+        let probes = self.take_due_probes(now);
+        verdicts.extend(self.suspect_silent_peers(counts, now));
+        verdicts.extend(self.report_outage(counts, now));
+        (verdicts, probes)
+    }
+
+    /// Applies the new counts. Returns a verdict for each suspected peer that has answered.
+    fn update_peers(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> Vec<Verdict> {
         self.peers.retain(|peer, _| counts.contains_key(peer));
+
         let since_last = self.last.replace(now).map_or(Duration::ZERO, |last| now - last);
         // If this poll is late, so are the tasks that send a packet and read its acknowledgment.
         let lag = since_last.saturating_sub(timers::DETECTOR_POLL_INTERVAL);
         let excused = stretch(timers::DETECTOR_POLL_INTERVAL, lag);
+
+        let mut verdicts = Vec::new();
         for (id, Counts { acks, sent, .. }) in counts {
             let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks: *acks, sent: *sent, ..Peer::default() });
             if peer.poll(*acks, *sent, now) {
@@ -91,42 +115,68 @@ impl Detector {
             }
             peer.since = peer.since.map(|since| now.min(since + excused));
         }
-        self.outages.take_if(|(_, at)| now - *at >= timers::SUSPECT_ALL_RESET);
-        let answers = |since: Instant| self.answered.is_some_and(|at| at > since);
-        let (mut nobody_answers, waits) = (false, self.waits());
+        verdicts
+    }
+
+    /// Returns the peers to probe, and records them as probed.
+    fn take_due_probes(&mut self, now: Instant) -> Vec<EndpointId> {
+        let waits = self.waits();
+        let mut probes = Vec::new();
         for (id, peer) in &mut self.peers {
-            let (unanswered, grace_period) =
-                (peer.unanswered(now), timers::SUSPECT_AFTER + counts[id].round_trip * ROUND_TRIPS);
-            nobody_answers |= unanswered >= grace_period && !peer.since.is_some_and(answers);
             let pause = if peer.is_suspected { timers::PROBE_INTERVAL } else { timers::DETECTOR_POLL_INTERVAL };
             // Probing an idle peer distinguishes a dead peer from a local outage.
             let is_witness = waits
                 && peer.since.is_none()
                 && self.answered.is_none_or(|at| now - at >= timers::DETECTOR_POLL_INTERVAL * 2);
-            if (unanswered >= timers::DETECTOR_POLL_INTERVAL || is_witness)
-                && peer.probed_at.is_none_or(|at| now - at >= pause)
-            {
+            let is_silent = peer.unanswered(now) >= timers::DETECTOR_POLL_INTERVAL;
+            if (is_silent || is_witness) && peer.probed_at.is_none_or(|at| now - at >= pause) {
                 peer.probed_at = Some(now);
                 probes.push(*id);
             }
+        }
+        probes
+    }
+
+    /// Returns a verdict for each peer that is newly suspected.
+    fn suspect_silent_peers(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> Vec<Verdict> {
+        self.outages.take_if(|(_, at)| now - *at >= timers::SUSPECT_ALL_RESET);
+
+        let mut verdicts = Vec::new();
+        for (id, peer) in &mut self.peers {
+            let unanswered = peer.unanswered(now);
+            if peer.is_suspected || unanswered < counts[id].grace_period() {
+                continue;
+            }
+
             // A peer that was silent already when the last outage was counted belongs to that outage.
             let is_counted = self.outages.is_some_and(|(_, at)| peer.since.is_some_and(|since| since <= at));
             let earlier_outages = self.outages.map_or(0, |(count, _)| count) - u32::from(is_counted);
             let suspect_all_after = timers::SUSPECT_ALL_BACKOFF.delay(earlier_outages);
-            let is_gone = peer.since.is_some_and(answers) || unanswered >= suspect_all_after.max(grace_period);
-            if unanswered >= grace_period && !peer.is_suspected && is_gone {
+
+            let others_answer = peer.was_silent_at(self.answered);
+            if others_answer || unanswered >= suspect_all_after {
                 peer.is_suspected = true;
                 verdicts.push(Verdict::Suspected(*id));
-                if !is_counted && !peer.since.is_some_and(answers) {
+                if !is_counted && !others_answer {
                     self.outages = Some((earlier_outages + 1, now));
                 }
             }
         }
-        if nobody_answers && self.outage_reported_at.is_none_or(|at| now - at >= timers::PROBE_INTERVAL) {
-            self.outage_reported_at = Some(now);
-            verdicts.push(Verdict::AllUnresponsive);
+        verdicts
+    }
+
+    /// Returns a verdict if nobody answers, at most once per probe interval.
+    fn report_outage(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> Option<Verdict> {
+        let nobody_answers = self
+            .peers
+            .iter()
+            .any(|(id, peer)| peer.unanswered(now) >= counts[id].grace_period() && !peer.was_silent_at(self.answered));
+        let is_due = self.outage_reported_at.is_none_or(|at| now - at >= timers::PROBE_INTERVAL);
+        if !nobody_answers || !is_due {
+            return None;
         }
-        (verdicts, probes)
+        self.outage_reported_at = Some(now);
+        Some(Verdict::AllUnresponsive)
     }
 
     /// Whether something is still unanswered.
@@ -149,6 +199,7 @@ async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
         peers.sending().await;
         polled.notify_one();
         detector = Detector { outages: detector.outages, ..Detector::default() };
+
         let mut last = Instant::now();
         while detector.waits() || last.elapsed() < timers::DETECTOR_IDLE_AFTER {
             sleep(timers::DETECTOR_POLL_INTERVAL).await;
@@ -156,13 +207,16 @@ async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
                 last = Instant::now();
             }
             polled.notify_one();
+
             let established = peers.established();
             let counts = established.iter().map(|(id, connections)| (*id, count(connections))).collect();
             let (verdicts, probes) = detector.poll(&counts, Instant::now());
+
             for connection in probes.iter().filter_map(|id| established.get(id)).flatten() {
                 // An empty datagram elicits an acknowledgment (RFC 9221).
                 connection.send_datagram(Bytes::new());
             }
+
             for verdict in verdicts {
                 tracing::debug!(target: "dtt::node", ?verdict);
                 match verdict {

@@ -168,21 +168,25 @@ impl Peers {
             if entry.connections.len() >= MAX_CONNECTIONS {
                 return connection.close(TOO_MANY, b"too many connections");
             }
+
             // The failure detector judges a peer as a whole, so the answers of its next process would hide the end of the last one.
             for older in connections(entry.open()) {
-                let (peers, new) = (self.clone(), connection.clone());
+                let peers = self.clone();
+                let new = connection.clone();
                 task::spawn(async move {
                     if predecessor::is_replaced(&older, &new).await {
                         peers.close_dead(&older);
                     }
                 });
             }
+
             let established = Established::new(connection);
             entry.connections.push(established.clone());
             entry.suspected_since = None;
             entry.clear_backoff();
             established
         };
+
         // If the node is closed, nothing else would remove the connection.
         if let Err(mpsc::error::SendError(unserved)) = self.0.arrivals.send(established) {
             self.remove(&unserved.connection, unserved.number);
@@ -315,16 +319,18 @@ impl Peers {
     /// Closes the connections of a dead peer, so that it can be redialed. Another process may have its key by now.
     pub(crate) fn close_if_gone(&self, peer: &EndpointId) {
         if self.is_gone(peer) {
-            self.all_to(peer).iter().for_each(|dead| self.close_dead(dead));
+            for dead in &self.all_to(peer) {
+                self.close_dead(dead);
+            }
         }
     }
 
     /// Runs `work`, and ends the connections to a peer as soon as the failure detector declares it dead.
     pub(crate) async fn closing_if_gone<T>(&self, peer: EndpointId, work: impl Future<Output = T>) -> T {
-        let (peers, mut work) = (self, std::pin::pin!(work));
+        let mut work = std::pin::pin!(work);
         tokio::select! {
             biased;
-            () = peers.gone(peer) => peers.close_if_gone(&peer),
+            () = self.gone(peer) => self.close_if_gone(&peer),
             done = &mut work => return done,
         }
         work.await
@@ -360,7 +366,8 @@ impl Peers {
 
     /// Dials a peer to which there is no connection, or shares the dial that is in progress. During its backoff, this fails at once.
     pub(crate) fn dial(&self, peer: EndpointId, need: DialPriority) -> Dial {
-        let (peers, mut table) = (self.clone(), self.table());
+        let peers = self.clone();
+        let mut table = self.table();
         let entry = table.entry(peer);
         if entry.open().next().is_some() {
             return ready(true).boxed();
@@ -395,7 +402,9 @@ impl Peers {
 
     /// The failures so far may have been this node's own.
     pub(crate) fn clear_all_backoffs(&self) {
-        self.table().0.values_mut().for_each(Entry::clear_backoff);
+        for entry in self.table().0.values_mut() {
+            entry.clear_backoff();
+        }
     }
 
     /// The only place where the gossip layer makes a connection.
@@ -409,6 +418,7 @@ impl Peers {
         let dial =
             timeout_in_steps(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
         pin!(dial);
+
         let mut early = None;
         if route == DialRoute::Addresses && HAS_UDP && self.is_unreachable() {
             early = timeout(timers::HOLE_PUNCH_AFTER, &mut dial).await.ok();
@@ -416,8 +426,10 @@ impl Peers {
                 self.queue_hole_punch(Step::Introduce(peer));
             }
         }
+        let outcome = if let Some(early) = early { early } else { dial.await };
+
         let addresses = || show_addresses(self.0.addresses.dialed_at(peer));
-        match if let Some(early) = early { early } else { dial.await } {
+        match outcome {
             Ok(Ok(connection)) => {
                 self.take(connection);
                 true

@@ -42,12 +42,14 @@ pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Ver
     if !HAS_UDP || !peers.endpoint().has_relays() {
         return;
     }
+
     let mode = peers.endpoint().mode();
     let mut before: HashMap<usize, Counters> = HashMap::new();
     let mut checked_peers = HashSet::new();
     let mut checks = FuturesUnordered::new();
     let mut heartbeat_at = Instant::now() + timers::HEARTBEAT_INTERVAL;
     let is_needed = |peer: &EndpointId| !mode.is_paused() && peers.usage().is_used(peer);
+
     loop {
         select! {
             biased;
@@ -58,6 +60,7 @@ pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Ver
             () = polled.notified() => {}
             () = mode.sleep_until(heartbeat_at) => {}
         }
+
         let mut now = HashMap::new();
         let established = peers.established();
         for (&peer, connections) in &established {
@@ -73,6 +76,7 @@ pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Ver
             }
         }
         before = now;
+
         if Instant::now() < heartbeat_at {
             continue;
         }
@@ -140,6 +144,7 @@ async fn check(peers: &Peers, unanswered: Observed, on_verdict: &impl Fn(Verdict
     if !is_broken(round_trip, || unanswered.is_silent(), probe, relay_works(peers, peer)).await {
         return peer;
     }
+
     tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer answers only through its relay");
     on_verdict(Verdict::PathBroken(peer));
     drop(unanswered);
@@ -148,6 +153,7 @@ async fn check(peers: &Peers, unanswered: Observed, on_verdict: &impl Fn(Verdict
             peers.close_dead(&observed.connection);
         }
     }
+
     if !peers.endpoint().mode().is_paused() && peers.connect(peer).await.is_some() {
         on_verdict(Verdict::Recovered(peer));
     }
@@ -166,6 +172,7 @@ async fn is_broken(
             sleep(timers::DETECTOR_POLL_INTERVAL).await;
         }
     };
+
     let evidence = async {
         sleep(timers::DETECTOR_POLL_INTERVAL + round_trip * ROUND_TRIPS).await;
         if !is_silent() {
@@ -180,6 +187,7 @@ async fn is_broken(
         sleep(round_trip * LAST_ROUND_TRIPS).await;
         is_silent()
     };
+
     select! {
         biased;
         () = silence_ends => false,

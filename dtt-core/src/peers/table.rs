@@ -111,7 +111,8 @@ impl Entry {
             self.dials[route as usize] = dial.downgrade();
             // Tunnels are tried only beside such a dial.
             if route == DialRoute::Addresses {
-                (self.backoff, self.has_failed) = (Some(Attempts::after(self.backoff)), false);
+                self.backoff = Some(Attempts::after(self.backoff));
+                self.has_failed = false;
                 self.changed.send_replace(());
             }
             dial

@@ -78,6 +78,7 @@ impl Control {
         let log = move |error: &StreamError| R::log_failure(peer, error);
         let connection = self.connect_for::<R>(peer).await?;
         let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
+
         let follow_ups = match follow_up {
             Some(queue) => FollowUpWriter { peer, send, queue, limit: R::POLICY.frame_timeout }.into_stream(),
             None => stream::empty().boxed(),

@@ -38,7 +38,9 @@ const MAX_PER_TOPIC: usize = 1024;
 
 /// Serves the control requests on a connection until it ends.
 pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, established: &Established, proofs: &Proofs) {
-    let (peers, proofs, connection) = (peers.clone(), proofs.clone(), &established.connection);
+    let peers = peers.clone();
+    let proofs = proofs.clone();
+    let connection = &established.connection;
     let forwarder = Forwarder::new(peers.clone(), find_topic.clone(), connection, proofs.clone());
     let responder = Arc::new(Responder {
         peers,
@@ -48,10 +50,12 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, establis
         peer: connection.remote_id(),
         open: Mutex::default(),
     });
+
     let unproven = Arc::new(Semaphore::new(MAX_UNAUTHENTICATED));
     while let Some((send, receive)) = connection.accept_bi().await {
         established.confirm();
         let Ok(permit) = unproven.clone().acquire_owned().await else { return };
+
         let responder = responder.clone();
         let open_stream = responder.peers.usage().stream(connection);
         task::spawn(async move {
@@ -59,7 +63,9 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, establis
             let mut send = Some(send);
             if let Err(error) = responder.respond(&mut send, receive, permit).await {
                 tracing::debug!(target: "dtt::node", %error, "a control request was not served");
-                send.iter_mut().for_each(|send| send.reset());
+                if let Some(send) = &mut send {
+                    send.reset();
+                }
             }
         });
     }
@@ -140,7 +146,8 @@ impl Responder {
     }
 
     fn admit(&self, topic: &Arc<Handlers>) -> Option<OwnedSemaphorePermit> {
-        let (key, mut open) = (Arc::as_ptr(topic).addr(), self.open.lock().unpoisoned());
+        let key = Arc::as_ptr(topic).addr();
+        let mut open = self.open.lock().unpoisoned();
         let capacity = open.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             let capacity = Arc::new(Semaphore::new(MAX_PER_TOPIC));
             open.retain(|_, capacity| capacity.strong_count() > 0);

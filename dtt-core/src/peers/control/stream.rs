@@ -28,12 +28,16 @@ pub(crate) async fn open_stream(
     let header = auth
         .header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))
         .ok_or(StreamError::Unauthenticated)?;
-    let (peer, admission) = (connection.remote_id(), auth.admission_of(request));
+
+    let peer = connection.remote_id();
+    let admission = auth.admission_of(request);
     if let Some(admission) = admission {
         timeout(limit, admission.check(peer)).await??;
     }
+
     let (mut send, receive) = timeout(limit, connection.open_bi()).await?.ok_or(StreamError::ConnectionLost)?;
     timeout(timers::FRAME_TIMEOUT, send.write_all(&[framed(&header), framed(request)].concat())).await??;
+
     let mut frames = frames(receive, max_frame);
     if let Some(admission) = admission {
         send = admission.guard(peer, send, &mut frames);

@@ -58,7 +58,8 @@ pub(crate) struct Forwarder {
 
 impl Forwarder {
     pub(crate) fn new(peers: Peers, find_topic: FindTopic, connection: &Connection, proofs: Proofs) -> Self {
-        let (capacity, dial_backs) = (Semaphore::new(MAX_PER_CONNECTION), Mutex::default());
+        let capacity = Semaphore::new(MAX_PER_CONNECTION);
+        let dial_backs = Mutex::default();
         Self { peers, find_topic, connection: connection.clone(), proofs, capacity, dial_backs }
     }
 
@@ -75,12 +76,14 @@ impl Forwarder {
         if connection.is_tunneled() {
             return Err(StreamError::Refused("no tunnel within a tunnel"));
         }
-        let (peer, auth) =
-            (connection.remote_id(), (self.find_topic)(header, &self.proofs).ok_or(StreamError::Unauthenticated)?.auth);
+
+        let peer = connection.remote_id();
+        let auth = (self.find_topic)(header, &self.proofs).ok_or(StreamError::Unauthenticated)?.auth;
         auth.routes().add_member(peer);
         frames.decoder_mut().set_max_frame_length(MAX_PACKET);
         let _used = self.peers.usage().using(peer);
         let is_over = until(|| !self.proves(header, &self.proofs, &auth));
+
         let (Forwarding::To(other) | Forwarding::From(other)) = request else {
             write_frame(&mut send, &[], timers::FRAME_TIMEOUT).await?;
             return tokio::select! {
@@ -89,6 +92,7 @@ impl Forwarder {
                 _ = frames.next() => Ok(()),
             };
         };
+
         let other = EndpointId::from_bytes(&other)
             .ok()
             .filter(|it| ![peer, self.peers.endpoint().id()].contains(it))
@@ -98,6 +102,7 @@ impl Forwarder {
             .try_acquire()
             .and_then(|own| Ok((own, self.peers.tunnel_capacity().try_acquire()?)))
             .or(Err(StreamError::Refused("too many tunnels")))?;
+
         if matches!(request, Forwarding::To(_)) {
             return tokio::select! {
                 biased;
@@ -105,11 +110,13 @@ impl Forwarder {
                 ended = self.forward(peer, other, &auth, send, frames) => ended,
             };
         }
+
         let proof = auth
             .header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))
             .ok_or(StreamError::Unauthenticated)?;
         write_frame(&mut send, &proof, timers::FRAME_TIMEOUT).await?;
         read_frame(&mut frames, timers::FRAME_TIMEOUT).await?;
+
         tokio::select! {
             biased;
             () = is_over => {}
@@ -131,14 +138,19 @@ impl Forwarder {
             self.ask_to_dial_back(target);
             return Err(StreamError::NotConnected);
         };
+
         let _used = self.peers.usage().using(target);
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
         let (mut onward, mut back) =
             open_stream(&self.peers, &connection, auth, &request, timers::TUNNEL_OPEN_TIMEOUT, MAX_PACKET).await?;
+
         let proof = Header::try_from(&read_frame(&mut back, timers::TUNNEL_OPEN_TIMEOUT).await?[..])
             .or(Err(StreamError::Malformed))?;
         let proofs = Proofs::new(&connection);
-        self.proves(&proof, &proofs, auth).then_some(()).ok_or(StreamError::Unauthenticated)?;
+        if !self.proves(&proof, &proofs, auth) {
+            return Err(StreamError::Unauthenticated);
+        }
+
         write_frame(&mut send, &[], timers::FRAME_TIMEOUT).await?;
         tokio::select! {
             biased;

@@ -44,7 +44,8 @@ impl HolePuncher {
     where
         F: Future<Output = Option<Vec<HashSet<EndpointId>>>>,
     {
-        let (me, mut dials) = (self.addresses.endpoint().id(), FuturesUnordered::new());
+        let me = self.addresses.endpoint().id();
+        let mut dials = FuturesUnordered::new();
         loop {
             let step = tokio::select! {
                 biased;
@@ -52,6 +53,7 @@ impl HolePuncher {
                 Some(step) = steps.recv() => step,
                 else => return,
             };
+
             let Some(topics) = topics().await else { continue };
             match step {
                 Step::Introduce(target) => {

@@ -42,8 +42,10 @@ struct Reservation {
 impl Reservation {
     /// Waits until the present one ends, and asks one member for the next.
     async fn advance(&mut self) {
-        let (peers, routes) = (&self.peers, self.auth.routes());
+        let peers = &self.peers;
+        let routes = self.auth.routes();
         let last = self.held.as_ref().map(|held| held.forwarder);
+
         if let Some(Tunnel { forwarder, send: _send, mut frames }) = self.held.take() {
             let _used = peers.usage().using(forwarder);
             let is_useless = || {
@@ -62,18 +64,23 @@ impl Reservation {
             sleep(timers::TUNNEL_CHECK_INTERVAL / 4).await;
         }
         peers.endpoint().mode().resumed().await;
+
         let mut members = routes.forwarders();
         members.retain(|(_, route)| *route == Route::Direct);
         if self.since.elapsed() >= timers::RESERVATION_BACKOFF
             && members.iter().all(|(member, _)| self.refused.contains(member))
         {
-            (self.refused, self.since) = (BTreeSet::new(), Instant::now());
+            self.refused = BTreeSet::new();
+            self.since = Instant::now();
         }
+
         let members = members.into_iter().map(|(member, _)| member).filter(|member| !self.refused.contains(member));
         let best = members.min_by_key(|member| (without_tunnel(peers, member).is_none(), Some(*member) != last));
         if let Some(member) = best.filter(|_| peers.is_unreachable()) {
             self.held = tunneling::request_forwarding(peers, member, &self.auth, Forwarding::Reserve).await;
-            self.refused.extend(self.held.is_none().then_some(member));
+            if self.held.is_none() {
+                self.refused.insert(member);
+            }
         }
     }
 }

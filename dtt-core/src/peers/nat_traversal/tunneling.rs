@@ -73,7 +73,9 @@ pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, auth: &St
 
 async fn dial(peers: Peers, peer: EndpointId, auth: StreamAuth) -> bool {
     let Some(tunnel) = open(&peers, peer, &auth).await else { return false };
-    let (carried, (connected, is_connected)) = (carry(&peers, peer, tunnel), oneshot::channel());
+    let carried = carry(&peers, peer, tunnel);
+    let (connected, is_connected) = oneshot::channel();
+
     // A task of its own, since the tunnel outlives the dial and must still carry the node's `Disconnect` messages.
     task::spawn(async move {
         let used = async {
@@ -135,6 +137,7 @@ pub(super) async fn request_forwarding(
         auth.routes().add_member(forwarder);
         Ok(Tunnel { forwarder, send, frames })
     };
+
     let log = |error: &StreamError| tracing::debug!(target: "dtt::node", forwarder = %forwarder.fmt_short(), %error, "no tunnel");
     timeout(timers::TUNNEL_OPEN_TIMEOUT, asked)
         .await
@@ -150,11 +153,15 @@ pub(super) fn without_tunnel(peers: &Peers, peer: &EndpointId) -> Option<Connect
 
 /// Sends the peer's packets through the tunnel from now on. The future carries them, until the tunnel fails.
 pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFuture<'static, ()> {
-    let (peers, Tunnel { forwarder, mut send, frames }) = (peers.clone(), tunnel);
-    let (mut outgoing, used) = (peers.tunnels().open(peer, forwarder), peers.usage().using(forwarder));
+    let peers = peers.clone();
+    let Tunnel { forwarder, mut send, frames } = tunnel;
+    let mut outgoing = peers.tunnels().open(peer, forwarder);
+    let used = peers.usage().using(forwarder);
     let outgoing = stream::poll_fn(move |cx| outgoing.poll_packet(cx)).boxed();
+
     Box::pin(async move {
-        let (_used, mut packets) = (used, packets(frames));
+        let _used = used;
+        let mut packets = packets(frames);
         let incoming = async {
             while let Some(packet) = packets.next().await {
                 if !packet.is_empty() {
@@ -162,6 +169,7 @@ pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFutur
                 }
             }
         };
+
         // Give up on suspicion: by the time the forwarder is declared dead, so is the peer, and open requests are lost. The delay lets a
         // slow forwarder that was chosen again clear its suspicion.
         let is_suspected = sleep(timers::TUNNEL_CHECK_INTERVAL).then(|()| peers.suspected(forwarder));
@@ -179,7 +187,9 @@ pub(super) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, 
     let mut batches = packets.ready_chunks(BATCH);
     while let Some(batch) = batches.next().await {
         let mut bytes = BytesMut::new();
-        batch.iter().for_each(|packet| put_frame(&mut bytes, packet));
+        for packet in &batch {
+            put_frame(&mut bytes, packet);
+        }
         if let Err(error) = write_batch(send, &bytes, timers::FRAME_TIMEOUT).await {
             tracing::debug!(target: "dtt::node", %error, "cannot write to a tunnel");
             return;
@@ -199,6 +209,7 @@ pub(crate) async fn replace(peers: Peers, peer: EndpointId, auth: StreamAuth) {
         let attempts: FuturesUnordered<_> =
             [Duration::ZERO, timers::TUNNEL_CHECK_INTERVAL].map(attempt).into_iter().collect();
         let Some(tunnel) = attempts.filter_map(ready).next().await else { break };
+
         let carried = carry(&peers, peer, tunnel);
         // A forwarder that agrees and hangs up is not asked without a pause.
         let lasts = async { tokio::join!(carried, sleep(timers::TUNNEL_CHECK_INTERVAL)) };
@@ -208,9 +219,12 @@ pub(crate) async fn replace(peers: Peers, peer: EndpointId, auth: StreamAuth) {
             () = until_unused(&peers, &peer) => return,
         }
     }
+
     if is_cut_off() {
         tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "nobody forwards for a peer anymore");
-        tunneled(&peers, &peer).iter().for_each(|connection| peers.close_dead(connection));
+        for connection in &tunneled(&peers, &peer) {
+            peers.close_dead(connection);
+        }
     }
 }
 
