@@ -55,8 +55,10 @@ pub(crate) async fn send_request(
     max_size: usize,
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
-    let (Control { peers, auth, .. }, usage) = (control, control.peers.usage());
+    let Control { peers, auth, .. } = control;
+    let usage = peers.usage();
     let may_be_nested = windows.may_be_nested();
+
     let is_doubtful = |it: &Established| liveness == Liveness::Check || !it.is_confirmed() || !usage.is_used(&peer);
     if let Some(doubtful) = peers.connection_to(&peer).filter(is_doubtful) {
         tokio::select! {
@@ -65,11 +67,14 @@ pub(crate) async fn send_request(
             () = peers.gone(peer) => {}
         }
     }
+
     peers.close_if_gone(&peer);
     peers.clear_backoff(&peer);
     let established = connect(peers, peer, auth, locate).await.ok_or(Failure::Unreachable)?;
     let _open = usage.request(peer);
-    let (connection, window) = (&established.connection, windows.to(auth.number(), peer));
+    let connection = &established.connection;
+
+    let window = windows.to(auth.number(), peer);
     let mut is_dead = pin!(peers.gone(peer));
     let sent = async {
         let permit = window.admit(content.len(), max_size, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
@@ -84,6 +89,7 @@ pub(crate) async fn send_request(
         () = &mut is_dead => return Err(Failure::Unreachable),
         sent = sent => sent?,
     };
+
     // The member may refuse before it has read everything.
     let response = tokio::select! {
         biased;
@@ -92,6 +98,7 @@ pub(crate) async fn send_request(
         () = &mut is_dead => Err(Failure::Lost),
     };
     established.confirm();
+
     match response {
         Err(Failure::NotMember) => tokio::select! {
             is_member = is_member(control, connection) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
@@ -146,6 +153,7 @@ async fn read(peer: EndpointId, mut frames: Frames, max_size: usize) -> Result<B
     let checked = |frame: Option<io::Result<BytesMut>>| {
         frame.ok_or(StreamError::Ended).and_then(|frame| Ok(frame?)).inspect_err(|error| Call::log_failure(peer, error))
     };
+
     let first = match checked(frames.next().await) {
         Ok(frame) => frame,
         // Only a reset proves that the request has not reached a handler.
@@ -161,6 +169,7 @@ async fn read(peer: EndpointId, mut frames: Frames, max_size: usize) -> Result<B
         // A later version has written it, and its handler may have run.
         None => return Err(Failure::Lost),
     };
+
     let mut response = BytesMut::new();
     while response.len() < length {
         let Ok(frame) = checked(frames.next().await) else { return Err(Failure::Lost) };

@@ -77,10 +77,11 @@ impl HandlerLimit {
     fn begin(&self, member: EndpointId) -> Option<HandlerPermit> {
         let mut counts = self.0.lock().unpoisoned();
         let is_full = counts.get(&member) == Some(&MAX_PER_MEMBER) || counts.values().sum::<usize>() == MAX_RUNNING;
-        (!is_full).then(|| {
-            *counts.entry(member).or_default() += 1;
-            HandlerPermit(self.clone(), member)
-        })
+        if is_full {
+            return None;
+        }
+        *counts.entry(member).or_default() += 1;
+        Some(HandlerPermit(self.clone(), member))
     }
 }
 

@@ -178,7 +178,8 @@ impl Drop for Permit {
     fn drop(&mut self) {
         let mut running = self.running.lock().unpoisoned();
         if let Some((count, bytes)) = running.get_mut(&self.member) {
-            (*count, *bytes) = (*count - 1, *bytes - self.bytes);
+            *count -= 1;
+            *bytes -= self.bytes;
             if *count == 0 {
                 running.remove(&self.member);
             }
@@ -248,6 +249,7 @@ impl RequestServer {
         let token = self.unfinished.token();
         let is_taken = !self.is_draining();
         let unfinished = is_taken.then_some(token);
+
         let serving = self.windows.serving();
         let answer = async move {
             // Afterward the handler waits for nothing, however long its response takes to arrive.
@@ -266,6 +268,7 @@ impl RequestServer {
                 None => Vec::new(),
             }
         };
+
         // The stream is dropped when its last frame has been acknowledged.
         answer.into_stream().flat_map(stream::iter).inspect(move |_| _ = unfinished.as_ref()).boxed()
     }
@@ -277,22 +280,26 @@ impl RequestServer {
         };
         // Only this future holds the capacity, so nothing that the program keeps can block it.
         let Some(_permit) = self.admit(author, length) else { return Some(Err(Reply::Busy)) };
+
         let mut content = BytesMut::new();
         while content.len() < length {
-            let part = timeout(timers::FRAME_TIMEOUT, more.next()).await;
-            let part =
-                part.inspect_err(|_| tracing::debug!(target: "dtt::topic", "a request body timed out")).ok()???;
-            content.extend_from_slice(&part);
+            let Ok(part) = timeout(timers::FRAME_TIMEOUT, more.next()).await else {
+                tracing::debug!(target: "dtt::topic", "a request body timed out");
+                return None;
+            };
+            content.extend_from_slice(&part??);
         }
         if content.len() > length {
             return None;
         }
+
         // Dropped after `answer`, so whoever it wakes finds the request closed.
         let ended = CancellationToken::new();
         let _ends = ended.clone().drop_guard();
         let (reply, answer) = oneshot::channel();
         let reply = Mutex::new(Some(reply));
         let request = Request { author, content: content.freeze(), reply, ended, limit: self.limit };
+
         let answer = async {
             if !self.dispatch(request).await {
                 return Some(Err(Reply::NotTaken));
@@ -318,6 +325,7 @@ impl RequestServer {
             Consumer::Nobody => false,
             Consumer::Closed => true,
         };
+
         loop {
             let program = match timeout(timers::HANDLER_WAIT, consumer.wait_for(takes)).await {
                 Ok(Ok(consumer)) => match &*consumer {
@@ -326,6 +334,7 @@ impl RequestServer {
                 },
                 _ => return false,
             };
+
             // While the stream is full, the topic may close, or the program may take the requests elsewhere.
             tokio::select! {
                 biased;
@@ -347,10 +356,12 @@ impl RequestServer {
             && count < MAX_PER_MEMBER
             && bytes + length <= BYTES_FACTOR_PER_MEMBER * self.limit
             && all_bytes + length <= BYTES_FACTOR * self.limit;
-        has_capacity.then(|| {
-            running.insert(member, (count + 1, bytes + length));
-            Permit { running: self.running.clone(), member, bytes: length }
-        })
+        if !has_capacity {
+            return None;
+        }
+
+        running.insert(member, (count + 1, bytes + length));
+        Some(Permit { running: self.running.clone(), member, bytes: length })
     }
 }
 

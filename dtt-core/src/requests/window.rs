@@ -64,7 +64,8 @@ impl Windows {
     pub(crate) fn to(&self, topic: u64, member: EndpointId) -> Arc<Window> {
         let mut open = self.open.lock().unpoisoned();
         open.get(&(topic, member)).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let (common, reserve) = (Semaphore::new(WINDOW_SIZE), Semaphore::new(WINDOW_SIZE));
+            let common = Semaphore::new(WINDOW_SIZE);
+            let reserve = Semaphore::new(WINDOW_SIZE);
             let window = Arc::new(Window { common, reserve, admitted: AtomicU64::new(0) });
             open.retain(|_, window| window.strong_count() > 0);
             open.insert((topic, member), Arc::downgrade(&window));
@@ -91,6 +92,7 @@ impl Window {
                 }
             }
         };
+
         let permit = tokio::select! {
             biased;
             permit = self.common.acquire_many(share) => permit,
