@@ -251,7 +251,8 @@ impl AddressLookup for AddressBook {
     /// node's first record may name an address that leads nowhere, and the dial would keep trying only that one.
     fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, std::result::Result<Item, LookupError>>> {
         let known = self.lookup.resolve(id)?;
-        let (lookup, end) = (self.lookup.clone(), Instant::now() + timers::MAX_DIAL_TIME);
+        let lookup = self.lookup.clone();
+        let end = Instant::now() + timers::MAX_DIAL_TIME;
         let start = (self.changed.subscribe(), lookup.get_endpoint_info(id));
         let learned = stream::unfold(start, move |(mut changed, last)| {
             let lookup = lookup.clone();

@@ -27,7 +27,8 @@ impl<T: AddressLookup> AddressLookup for Lookup<T> {
         if self.1.is_probe_key(&id) {
             return None;
         }
-        let (found, relays) = (self.0.resolve(id)?, self.1.clone());
+        let found = self.0.resolve(id)?;
+        let relays = self.1.clone();
         Some(Box::pin(found.map(move |item| item.map(|item| for_iroh(&item, &relays)))))
     }
 }

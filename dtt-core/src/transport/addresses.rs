@@ -71,8 +71,11 @@ impl Addresses {
         let mut by_owner: HashMap<HintOwner, Vec<AddressHint>> = HashMap::new();
         for (owner, hint) in hints {
             let of_owner = by_owner.entry(owner).or_default();
-            of_owner.extend(to_transport(&hint).is_some().then_some(hint));
+            if to_transport(&hint).is_some() {
+                of_owner.push(hint);
+            }
         }
+
         for (owner, hints) in by_owner {
             let hints = address_ranking::of_peer(hints, MAX_PER_NODE);
             let (key, first_hand) = match owner {
@@ -80,6 +83,7 @@ impl Addresses {
                 HintOwner::Neighbor(index) => (content.active_peers[usize::from(index)], None),
             };
             let Ok(id) = EndpointId::from_bytes(&key) else { continue };
+
             if id == self.endpoint.id() {
                 let addresses = hints.iter().filter_map(to_transport);
                 match &self.duplicate_key {
@@ -88,6 +92,7 @@ impl Addresses {
                 }
                 continue;
             }
+
             // Our own record only repeats what the book knew when it was written, so it must not replace anything
             // newer.
             if !(own && self.book.knows(&id)) {
@@ -256,7 +261,8 @@ impl Addresses {
 }
 
 pub(crate) fn to_hints(addresses: impl IntoIterator<Item = TransportAddr>, policy: AddressHints) -> Vec<AddressHint> {
-    let (mut relays, mut direct) = (Vec::new(), Vec::new());
+    let mut relays = Vec::new();
+    let mut direct = Vec::new();
     for address in addresses {
         match address {
             TransportAddr::Relay(url) => relays.push(AddressHint::Relay(url.to_string())),

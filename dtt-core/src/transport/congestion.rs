@@ -67,7 +67,8 @@ impl Controller for MessageCubic {
 
     /// Only the pacer reads this window. What may be in flight is [`Controller::window`].
     fn metrics(&self) -> ControllerMetrics {
-        let (mut metrics, window) = (self.cubic.metrics(), self.window());
+        let mut metrics = self.cubic.metrics();
+        let window = self.window();
         metrics.congestion_window = window.saturating_mul(PACING_GAIN).min(MAX_PACING_WINDOW).max(window);
         metrics
     }

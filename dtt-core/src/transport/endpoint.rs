@@ -74,7 +74,8 @@ impl fmt::Debug for SharedEndpoint {
 
 impl From<Endpoint> for SharedEndpoint {
     fn from(endpoint: Endpoint) -> Self {
-        let (id, secret_key) = (endpoint.id(), endpoint.secret_key().clone());
+        let id = endpoint.id();
+        let secret_key = endpoint.secret_key().clone();
         let ports = Ports::of(&platform::bound_sockets(&endpoint));
         Self(Arc::new(Inner {
             id,

@@ -113,8 +113,11 @@ impl Lan {
         let periods: Vec<_> = Period::to_read(unix_seconds()).collect();
         let keys = keys_of(&key, &periods);
         self.topics().insert(number, Topic { key: Arc::new(key), periods, keys, found });
+
         let nearby = Nearby { lan: self.clone(), number, found: members.into() };
-        nearby.seen().into_iter().for_each(|member| self.notify(number, member));
+        for member in nearby.seen() {
+            self.notify(number, member);
+        }
         self.0.changed.notify_one();
         nearby
     }
@@ -133,11 +136,13 @@ impl Lan {
     async fn keep_sockets(&self, endpoint: &SharedEndpoint) {
         let mut backoff = timers::MDNS_REOPEN_BACKOFF.first;
         loop {
-            let (canary, begin) = (Canary::open().await, Instant::now());
+            let canary = Canary::open().await;
+            let begin = Instant::now();
             let ended = tokio::select! {
                 () = canary.taken() => Ok(()),
                 ended = self.use_sockets(endpoint) => ended,
             };
+
             if begin.elapsed() > timers::MDNS_REOPEN_BACKOFF.max {
                 backoff = timers::MDNS_REOPEN_BACKOFF.first;
             }
@@ -148,6 +153,7 @@ impl Lan {
                 Err(error) => tracing::debug!(target: "dtt::node", %error, "lan: the sockets are opened again"),
                 Ok(()) => tracing::debug!(target: "dtt::node", "lan: the sockets are opened again"),
             }
+
             sleep(backoff).await;
             backoff = timers::MDNS_REOPEN_BACKOFF.after(backoff);
         }
@@ -157,7 +163,8 @@ impl Lan {
     async fn use_sockets(&self, endpoint: &SharedEndpoint) -> Result<(), mdns_sd::Error> {
         // Members on the link were reached through the sockets before these.
         self.seen().clear();
-        let (link, sockets) = (LinkLocal::open(endpoint), endpoint.bound_sockets());
+        let link = LinkLocal::open(endpoint);
+        let sockets = endpoint.bound_sockets();
         let has_same_sockets = || endpoint.bound_sockets() == sockets;
         while has_same_sockets() {
             if self.0.mode.is_paused() {
@@ -171,8 +178,13 @@ impl Lan {
 
     /// Runs until the node is paused or has other sockets, or multicast DNS has ended.
     async fn serve(&self, service: &Service<'_>, has_same_sockets: impl Fn() -> bool, me: EndpointId) {
-        let (mut turns, mut turn, mut announced, mut events) = (interval(timers::TAG_ROTATION_INTERVAL), 0, None, None);
-        let (mut pause, mut repeat_at) = (timers::ANNOUNCE_MIN_INTERVAL, Instant::now());
+        let mut turns = interval(timers::TAG_ROTATION_INTERVAL);
+        let mut turn = 0;
+        let mut announced = None;
+        let mut events = None;
+        let mut pause = timers::ANNOUNCE_MIN_INTERVAL;
+        let mut repeat_at = Instant::now();
+
         while !self.0.mode.is_paused() && has_same_sockets() {
             let (tags, next) = self.tags(turn, me);
             let is_new = announced.as_ref() != Some(&tags);
@@ -187,6 +199,7 @@ impl Lan {
                 };
                 repeat_at = Instant::now() + pause;
             }
+
             let found = match events.take().map_or_else(|| service.daemon.browse(SERVICE), Ok) {
                 Ok(found) => found,
                 Err(error) => {
@@ -198,11 +211,16 @@ impl Lan {
                     continue;
                 }
             };
+
             tokio::select! {
                 event = found.recv_async() => {
                     match event {
                         Ok(ServiceEvent::ServiceResolved(found)) => self.take(&found, service.link, me),
-                        Ok(ServiceEvent::ServiceRemoved(_, name)) => drop(id_of(&name).and_then(|id| self.seen().pop(&id))),
+                        Ok(ServiceEvent::ServiceRemoved(_, name)) => {
+                            if let Some(id) = id_of(&name) {
+                                self.seen().pop(&id);
+                            }
+                        }
                         Ok(_) => {}
                         Err(error) => {
                             tracing::debug!(target: "dtt::node", %error, "lan: browsing failed");
@@ -231,6 +249,7 @@ impl Lan {
         let mut tags = known.map_or_else(Vec::new, |known| known.tags);
         let news = seen.tags.iter().filter(|tag| !tags.contains(tag)).copied().collect();
         let news = Seen { tags: news, address: seen.address.clone() };
+
         // A node with more topics than these shows them in turns. None of them is new when its turn comes again.
         if seen.tags.len() >= TAGS_IN_TEXT * TAGS.len() {
             tags.retain(|tag| !seen.tags.contains(tag));
@@ -240,11 +259,14 @@ impl Lan {
         tags.splice(0..0, seen.tags);
         tags.truncate(MAX_TAGS);
         self.seen().put(seen.address.id, Seen { address: seen.address, tags });
+
         let shown: Vec<u64> = {
             let topics = self.topics();
             topics.iter().filter(|(_, topic)| topic.is_shown(&news)).map(|(number, _)| *number).collect()
         };
-        shown.into_iter().for_each(|number| self.notify(number, news.address.clone()));
+        for number in shown {
+            self.notify(number, news.address.clone());
+        }
     }
 
     fn notify(&self, topic: u64, member: EndpointAddr) {
@@ -277,7 +299,8 @@ impl Lan {
         for (number, key) in old {
             let keys = keys_of(&*key, &periods);
             if let Some(topic) = self.topics().get_mut(&number) {
-                (topic.periods, topic.keys) = (periods.clone(), keys);
+                topic.periods = periods.clone();
+                topic.keys = keys;
             }
         }
     }
@@ -338,7 +361,8 @@ impl Drop for Nearby {
 impl Seen {
     fn of(id: EndpointId, service: &ResolvedService, link: Option<&LinkLocal>) -> Option<Self> {
         let port = |key| service.get_property_val_str(key).and_then(|port| port.parse().ok()).unwrap_or(0);
-        let (mut addresses, mut on_link) = (Vec::new(), Vec::new());
+        let mut addresses = Vec::new();
+        let mut on_link = Vec::new();
         for ip in &service.addresses {
             match ip {
                 ScopedIp::V6(ip) if ip.addr().is_unicast_link_local() => {
@@ -349,14 +373,18 @@ impl Seen {
             }
         }
         addresses.retain(|address| address.port() != 0);
+
         // A machine shows its link-local addresses on all of its networks, so most of them lead nowhere.
         if !addresses.iter().any(|address| address_ranking::is_near(address.ip())) {
             on_link.retain(|address| address.port() != 0);
             on_link.truncate(MAX_ADDRESSES);
-            addresses.extend(link.iter().flat_map(|link| on_link.iter().filter_map(|member| link.route_to(*member))));
+            if let Some(link) = link {
+                addresses.extend(on_link.iter().filter_map(|member| link.route_to(*member)));
+            }
         }
         let addresses = address_ranking::of_peer(addresses, MAX_ADDRESSES);
         let address = EndpointAddr::from_parts(id, addresses.into_iter().map(TransportAddr::Ip));
+
         let texts = TAGS.iter().filter_map(|key| service.get_property_val_str(key));
         let tags = texts.filter_map(|text| BASE64URL_NOPAD.decode(text.as_bytes()).ok());
         let tags = tags.flat_map(|tags| tags.as_chunks().0.to_vec()).collect();

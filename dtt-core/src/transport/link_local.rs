@@ -123,9 +123,12 @@ impl Route {
         let inside = std::net::UdpSocket::bind((endpoint.ip(), 0))?;
         inside.connect(endpoint)?;
         inside.set_nonblocking(true)?;
-        let (inside, used) = (Arc::new(UdpSocket::from_std(inside)?), Arc::new(Mutex::new(Instant::now())));
+        let inside = Arc::new(UdpSocket::from_std(inside)?);
+        let used = Arc::new(Mutex::new(Instant::now()));
         let address = inside.local_addr()?;
-        let (from, last) = (inside.clone(), used.clone());
+
+        let from = inside.clone();
+        let last = used.clone();
         let carry = async move {
             let mut packet = [0; PACKET];
             loop {
@@ -141,6 +144,7 @@ impl Route {
                 }
             }
         };
+
         Ok(Self {
             inside,
             address,

@@ -53,12 +53,13 @@ impl Nat {
         let seen = crate::base::task::simulated()
             .map_or(seen, |host| host.outside().map(|(ip, is_symmetric)| ExternalAddress { ip, is_symmetric }));
         let Some(seen) = seen.filter(|seen| Some(*seen) != *self.outside.borrow()) else { return };
-        let outside = match address_ranking::is_own(seen.ip) {
-            // A DHT within the local network cannot tell.
-            true if !address_ranking::is_global(seen.ip) => return,
-            true => None,
-            false => Some(seen),
-        };
+        let is_own = address_ranking::is_own(seen.ip);
+        // A DHT within the local network cannot tell.
+        if is_own && !address_ranking::is_global(seen.ip) {
+            return;
+        }
+
+        let outside = if is_own { None } else { Some(seen) };
         if self.outside.send_if_modified(|known| std::mem::replace(known, outside) != outside) {
             tracing::info!(target: "dtt::node", ip = %seen.ip, symmetric = seen.is_symmetric, "the outside address is known");
             self.endpoint.set_external(self.external());
@@ -102,8 +103,10 @@ impl Nat {
         let mut outside = self.outside.subscribe();
         let mut addresses = self.endpoint.addresses();
         let mut given = BTreeSet::new();
-        let (mut asked, mut mapping) = (None, stream::empty().boxed().fuse());
+        let mut asked = None;
+        let mut mapping = stream::empty().boxed().fuse();
         let mut mode = self.endpoint.mode().watch_suspended();
+
         loop {
             // What iroh should have may stay different from `given` for as long as there is no endpoint.
             let has_endpoint = !*mode.borrow() && self.endpoint.get().is_some();
@@ -116,11 +119,14 @@ impl Nat {
                 Some(mapped) = mapping.next() => *self.mapped.lock().unpoisoned() = mapped,
                 () = self.endpoint.outside().differ_from(&given), if has_endpoint => {}
             }
+
             let Some(endpoint) = self.endpoint.get().filter(|_| !*mode.borrow()) else {
                 // The client for the router has sockets and timers of its own.
-                (asked, mapping) = (None, stream::empty().boxed().fuse());
+                asked = None;
+                mapping = stream::empty().boxed().fuse();
                 continue;
             };
+
             let port = port_mapping::ipv4_port(&platform::bound_sockets(&endpoint))
                 .filter(|_| maps && self.forwarded_port.is_none());
             let wanted = port.zip(outside.borrow().map(|outside| outside.ip));
@@ -128,6 +134,7 @@ impl Nat {
                 *self.mapped.lock().unpoisoned() = None;
                 mapping = wanted.map_or(stream::empty().boxed(), |(port, _)| port_mapping::follow(port)).fuse();
             }
+
             self.endpoint.set_external(self.external());
             let before = std::mem::replace(&mut given, self.endpoint.outside().for_iroh());
             for withdrawn in before.difference(&given) {

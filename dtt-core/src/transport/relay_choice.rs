@@ -117,6 +117,7 @@ impl RelayChoice {
         // The node may have been suspended during a pause.
         outside.forget_discovered();
         outside.resume_discovery();
+
         // Another endpoint may take the place of one whose sockets are lost.
         let endpoints = std::iter::from_fn(|| endpoint().filter(|it| !self.all.is_empty() && !it.is_closed()));
         let changes = stream::iter(endpoints).flat_map(|it| it.home_relay_status().or(it.watch_addr()).stream());
@@ -125,6 +126,7 @@ impl RelayChoice {
             refusal: status.iter().find_map(|relay| Some((relay.url().clone(), Refusal::of(relay)?))),
             ips: outside.add_to(own).ip_addrs().map(|address| address.ip()).collect(),
         });
+
         let act = |action| {
             let endpoint = endpoint();
             async move {
@@ -139,6 +141,7 @@ impl RelayChoice {
                 }
             }
         };
+
         self.follow(situations, act, || outside.need_periodic_refresh(), left).await;
     }
 
@@ -163,6 +166,7 @@ impl RelayChoice {
         let mut probed = Probed::All;
         let mut choose_until = Instant::now();
         let mut discover_until = Instant::now();
+
         loop {
             let (wanted, until) = match last.home.clone() {
                 None => (Probed::All, None),
@@ -174,6 +178,7 @@ impl RelayChoice {
             };
             let (excluded, excluded_until) = refusals.excluded(&self.all, last.home.is_some());
             let has_other_relays = self.exclude(excluded);
+
             if wanted != probed {
                 match wanted {
                     Probed::All => act(Action::ForgetAddresses).await,
@@ -191,6 +196,7 @@ impl RelayChoice {
                     act(Action::ProbeNow).await;
                 }
             }
+
             let now = tokio::select! {
                 biased;
                 situation = situations.next() => match situation {
@@ -219,12 +225,14 @@ impl RelayChoice {
                     continue;
                 }
             };
+
             choose_until = Instant::now() + timers::RELAY_CHOICE_TIME;
             discover_until = choose_until;
             if now.home != last.home {
                 let origin = now.home.as_ref().map(|home| home.origin().ascii_serialization());
                 tracing::info!(target: "dtt::node", "home relay: {}", origin.as_deref().unwrap_or("none"));
             }
+
             if let Some((relay, refusal)) = &now.refusal {
                 refusals.refused(relay, refusal);
             }

@@ -66,6 +66,7 @@ impl RelayPings {
             });
             queue
         };
+
         {
             let mut queues = self.0.lock().unpoisoned();
             queues.retain(|_, queue| !queue.is_closed());
@@ -73,6 +74,7 @@ impl RelayPings {
             // If the task ends just now, the ping fails below.
             let _ = queues.entry(relay).or_insert_with(start).send(Ping { peer, since: now, due: now, outcome });
         }
+
         answered.await.unwrap_or_else(|_| Err(Fault::unreachable("the connection to the relay has ended")))
     }
 }
@@ -103,6 +105,7 @@ impl Pinger {
         let mut client = in_time(connect).await?;
         let mut check_at = Instant::now() + timers::RELAY_CHECK_INTERVAL;
         let mut awaits_pong = false;
+
         loop {
             let due = self.pings.iter().map(|ping| ping.due).min();
             tokio::select! {

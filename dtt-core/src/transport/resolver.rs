@@ -109,6 +109,7 @@ impl SystemResolver {
         if !is_due {
             return;
         }
+
         let asked = name.clone();
         let late_answer = self.late_answer.clone();
         let done = move |answer: Answer| {

@@ -22,7 +22,9 @@ pub(crate) struct Lost {
 
 /// What is lost now.
 pub(crate) async fn lost(endpoint: &SharedEndpoint) -> Option<Lost> {
-    let (sockets, mut lost, mut closed) = (endpoint.bound_sockets(), None, 0);
+    let sockets = endpoint.bound_sockets();
+    let mut lost = None;
+    let mut closed = 0;
     for socket in &sockets {
         if !socket.ip().is_unspecified() && !address_ranking::is_own(socket.ip()) {
             lost = Some(format!("the node is bound to {socket}, and this machine does not have that address now"));

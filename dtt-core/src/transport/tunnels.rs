@@ -175,7 +175,8 @@ impl CustomEndpoint for Bound {
         };
         buffer.copy_from_slice(&packet);
         metas[0] = RecvMeta::default();
-        (metas[0].len, metas[0].stride) = (packet.len(), packet.len());
+        metas[0].len = packet.len();
+        metas[0].stride = packet.len();
         infos[0] = RecvInfo::new(custom(&from), None);
         Poll::Ready(Ok(1))
     }

@@ -98,8 +98,8 @@ impl DuplicateKey {
         bind_addresses: &[SocketAddr],
         token: CancellationToken,
     ) -> Self {
-        let ((by_records, records), (by_others, others)) =
-            (mpsc::channel(QUEUE_CAPACITY), mpsc::channel(QUEUE_CAPACITY));
+        let (by_records, records) = mpsc::channel(QUEUE_CAPACITY);
+        let (by_others, others) = mpsc::channel(QUEUE_CAPACITY);
         let duplicate_key = Self(Arc::new(Inner {
             endpoint,
             relays,
@@ -114,6 +114,7 @@ impl DuplicateKey {
             token,
             tasks: TaskTracker::new(),
         }));
+
         task::spawn(duplicate_key.0.tasks.track_future(duplicate_key.clone().work(records, others)));
         duplicate_key
     }
@@ -172,16 +173,18 @@ impl DuplicateKey {
                 Some(addresses) = others.recv() => (self.not_asked(addresses), 1),
                 again = due(next) => again,
             };
+
             known.remove(&addresses);
             if addresses.is_empty() || self.0.endpoint.mode().is_paused() {
                 continue;
             }
-            let again = match self.detect(&addresses).await {
+
+            let (delay, tries_left) = match self.detect(&addresses).await {
                 Some(true) => (timers::KEY_PROBE_INTERVAL, 1),
                 None if tries > 1 => (timers::KEY_PROBE_RETRY_DELAY, tries - 1),
                 Some(false) | None => continue,
             };
-            known.insert(addresses, (Instant::now() + again.0, again.1));
+            known.insert(addresses, (Instant::now() + delay, tries_left));
         }
     }
 
@@ -261,7 +264,8 @@ impl DuplicateKey {
 
     /// [`DuplicateKey::met`], but only after the present one has been gone for a while.
     pub(crate) fn met_again(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (watched, next) = (self.0.met.subscribe(), self.met());
+        let watched = self.0.met.subscribe();
+        let next = self.met();
         async move {
             loop {
                 let last = *watched.borrow();

@@ -31,8 +31,11 @@ pub(super) async fn prober(
     let relays: RelayMap = relays.map(|relay| without_address_discovery(&relay)).collect();
     let relays = if relays.is_empty() { RelayMode::Disabled } else { RelayMode::Custom(relays) };
     let builder = access.endpoint_builder()?.relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
+
     let mut addresses = bind_addresses.to_vec();
-    addresses.iter_mut().for_each(|address| address.set_port(0));
+    for address in &mut addresses {
+        address.set_port(0);
+    }
     Ok(platform::bind_to(builder, &addresses)?.bind().await?)
 }
 
@@ -62,7 +65,8 @@ pub(crate) async fn ask(
 pub(crate) async fn respond(connection: &Connection, key: &SecretKey, own: &InstanceId) -> Result<InstanceId> {
     let exchange = async {
         let (mut send, mut receive) = connection.accept_bi().await?;
-        let (mut instance, mut signature) = ([0; INSTANCE_ID_LEN], [0; Signature::LENGTH]);
+        let mut instance = [0; INSTANCE_ID_LEN];
+        let mut signature = [0; Signature::LENGTH];
         receive.read_exact(&mut instance).await?;
         receive.read_exact(&mut signature).await?;
         let signed = to_sign(connection, &instance)?;

@@ -78,6 +78,7 @@ impl Client {
             lifetime_seconds: Some(MAPPING_LEASE_SECONDS),
             timeout_config: Some(MAPPING_TIMEOUTS),
         };
+
         let mapping = match pcp::port_mapping(request, Some(self.nonce), None, options).await {
             Ok(mapping) => mapping,
             // After any failure, since a router may drop a version that it does not speak.
@@ -88,6 +89,7 @@ impl Client {
         if mapping.lifetime() == 0 {
             return Err(Failure::NoLease);
         }
+
         self.external_port = mapping.external_port();
         let ip = match mapping.mapping_type() {
             PortMappingType::Pcp { external_ip, .. } => external_ip,
