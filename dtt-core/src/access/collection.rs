@@ -70,10 +70,15 @@ impl Collector {
     /// Follows the removals in the list.
     pub(super) async fn run(self: Arc<Self>, mode: NodeMode) {
         let state = &self.commands.exchange.state;
-        let (mut views, mut tasks) = (state.view.subscribe(), FuturesUnordered::new());
-        let (mut manifests, mut begun, mut digest) = (BTreeMap::new(), BTreeSet::new(), None);
+        let mut views = state.view.subscribe();
+        let mut tasks = FuturesUnordered::new();
+        let mut manifests = BTreeMap::new();
+        let mut begun = BTreeSet::new();
+        let mut digest = None;
+
         loop {
-            let (view, mut is_amended) = (views.borrow_and_update().clone(), false);
+            let view = views.borrow_and_update().clone();
+            let mut is_amended = false;
             for (key, entry) in view.merged() {
                 let Entry::Removed { manifest, .. } = entry else { continue };
                 let manifest = manifest.filter(|id| view.manifest(id).is_some());
@@ -86,12 +91,14 @@ impl Collector {
                     tasks.push(self.collect_when_possible(key, &mode).boxed());
                 }
             }
+
             if digest.replace(view.digest()) != Some(view.digest()) {
                 self.commands.values.list_changed();
             }
             if is_amended {
                 self.delivery.manifest_amended();
             }
+
             loop {
                 tokio::select! {
                     biased;
@@ -196,10 +203,13 @@ impl Collector {
         let exchange = &self.commands.exchange;
         let turn = self.turns.lock().unpoisoned().get_or_default(key);
         let _turn = turn.lock().await;
+
         let view = exchange.state.view.borrow().clone();
         let base = view.manifest_id(&key).map(|id| view.manifest(&id).ok_or(Denial::NotStored)).transpose()?;
         let amendment = Mutex::new(Amendment::new(base));
-        let (deadline, amendment_ref) = (Instant::now() + timers::COLLECTION_TIMEOUT, &amendment);
+
+        let deadline = Instant::now() + timers::COLLECTION_TIMEOUT;
+        let amendment_ref = &amendment;
         let ask = |keeper: PeerId| {
             let fetch = async move {
                 let peer = self.reach(&keeper).await?;
@@ -213,10 +223,12 @@ impl Collector {
         // The owner may have stored messages while it signed the removal.
         let asked: BTreeSet<PeerId> = keepers.iter().copied().chain([exchange.state.own]).collect();
         let unanswered: Vec<PeerId> = join_all(asked.iter().copied().map(ask)).await.into_iter().flatten().collect();
+
         if let Some((base, manifest)) = amendment.into_inner().unpoisoned().finish() {
             let amended = exchange.state.commit(Change::Amend { key, base, manifest, until }).await;
             amended.or(Err(Denial::NotStored))?.outcome?;
         }
+
         if !unanswered.is_empty() {
             let keepers = unanswered.len();
             tracing::debug!(target: "dtt::topic", keepers, "keepers have not sent a removed key's messages");
@@ -227,8 +239,10 @@ impl Collector {
     }
 
     async fn reach(&self, member: &PeerId) -> Option<EndpointId> {
-        let (state, id) = (&self.commands.exchange.state, EndpointId::from_bytes(member).ok()?);
-        (*member == state.own || state.role(member).is_some() && self.commands.reach(id).await).then_some(id)
+        let state = &self.commands.exchange.state;
+        let id = EndpointId::from_bytes(member).ok()?;
+        let is_reached = *member == state.own || state.role(member).is_some() && self.commands.reach(id).await;
+        is_reached.then_some(id)
     }
 
     /// Waits for a neighbor. Returns it, and the keepers beside the owner.

@@ -111,7 +111,8 @@ impl Commands {
             return Reply::Denied(Denial::NotAdmin);
         }
         let Ok(committed) = state.commit(Change::None).await else { return Reply::Denied(Denial::NotStored) };
-        let (view, now) = (state.view.borrow(), unix_ms());
+        let view = state.view.borrow();
+        let now = unix_ms();
         Reply::Invitations(committed.invitations.iter().filter_map(|it| it.summary(now, &view.names)).collect())
     }
 
@@ -128,11 +129,20 @@ impl Commands {
                 _ => Err((peer, Denial::OwnerAbsent)),
             }
         };
-        let (mut contacts, mut asking, mut asked) = (contacts.subscribe(), FuturesUnordered::new(), 0);
+
+        let mut contacts = contacts.subscribe();
+        let mut asking = FuturesUnordered::new();
+        let mut asked = 0;
         let limit = limit.unwrap_or(timers::REDEEM_TIMEOUT).min(*timers::INVITATION_LIFETIME.end());
-        let (mut deadline, mut cause) = (Instant::now() + limit, Denial::OwnerAbsent);
+        let mut deadline = Instant::now() + limit;
+        let mut cause = Denial::OwnerAbsent;
+
         loop {
-            asking.extend(contacts.borrow_and_update()[asked..].iter().copied().inspect(|_| asked += 1).map(ask));
+            for peer in &contacts.borrow_and_update()[asked..] {
+                asking.push(ask(*peer));
+                asked += 1;
+            }
+
             tokio::select! {
                 biased;
                 Some(answer) = asking.next() => match answer {
@@ -141,7 +151,9 @@ impl Commands {
                     Err((peer, _)) if state.role(&state.own).is_some() => return Ok(peer),
                     Err((peer, denial)) if peer == state.owner && denial != Denial::OwnerAbsent => return Err(denial.into()),
                     Err((_, denial)) => {
-                        cause = if denial == Denial::OwnerAbsent { cause } else { denial };
+                        if denial != Denial::OwnerAbsent {
+                            cause = denial;
+                        }
                         deadline = deadline.min(Instant::now() + timers::SECOND_ANSWER_WAIT);
                     }
                 },
@@ -152,7 +164,9 @@ impl Commands {
     }
 
     async fn execute(&self, caller: PeerId, command: Command) -> Result<Result<(), Denial>> {
-        let (state, mut manifest, mut frozen) = (&self.exchange.state, None, None);
+        let state = &self.exchange.state;
+        let mut manifest = None;
+        let mut frozen = None;
         // The transaction checks both roles again. Here they only save reading the log.
         if let (Command::Remove { key, .. }, Some(log)) = (&command, &self.log)
             && (state.role(&caller) == Some(Role::Admin) || caller == *key)
@@ -161,6 +175,7 @@ impl Commands {
             let values = &frozen.insert(self.values.freeze(*key)).records;
             manifest = Some(Manifest::of_log(log, key, values).await.ok_or(Denial::NotStored)?);
         }
+
         let outcome = state.commit(Change::Command { caller, command, manifest }).await?.outcome;
         drop(frozen);
         self.values.list_changed();
@@ -197,10 +212,12 @@ impl Commands {
     }
 
     async fn ask_owner(&self, request: &Request) -> Result<Reply> {
-        let (state, owner) = (&self.exchange.state, self.exchange.state.owner);
+        let state = &self.exchange.state;
+        let owner = state.owner;
         if !self.reach(owner).await {
             return Ok(Reply::Denied(Denial::OwnerAbsent));
         }
+
         let needs_rosters = matches!(
             request,
             Request::GetInvitations

@@ -104,13 +104,16 @@ impl Exchange {
     pub(super) async fn catch_up(&self, peer: EndpointId, digest: &Hash) -> bool {
         let fetching = self.fetching.lock().unpoisoned().get_or_default(peer);
         let _turn = fetching.lock().await;
+
         self.state.refresh().await;
-        let (differs, lacks_names) = (self.state.digest() != *digest, self.state.view.borrow().lacks_names());
+        let differs = self.state.digest() != *digest;
+        let lacks_names = self.state.view.borrow().lacks_names();
         if (differs || lacks_names)
             && let Err(error) = self.fetch(peer, differs).await
         {
             Request::log_failure(peer, &error);
         }
+
         let is_supplier = self.state.suppliers().is_some_and(|suppliers| suppliers.contains(&peer));
         if is_supplier
             && self.state.digest() == *digest
@@ -120,9 +123,12 @@ impl Exchange {
         {
             tracing::debug!(target: "dtt::topic", "the log still lacks its list");
         }
+
         self.contacts.send_if_modified(|contacts| {
             let is_new = (contacts.len() < MAX_CONTACTS || peer == self.state.owner) && !contacts.contains(&peer);
-            contacts.extend(is_new.then_some(peer));
+            if is_new {
+                contacts.push(peer);
+            }
             is_new
         });
         self.state.admit(peer.as_bytes(), digest)
@@ -153,8 +159,8 @@ impl Exchange {
 
     async fn fetch_lists(&self, peer: EndpointId) -> Result<Vec<List>, StreamError> {
         let AccessState { topic, owner, own, .. } = &*self.state;
-        let (mut frames, mut lists) =
-            (self.control.call(peer, &Request::GetLists, None).await?.take(MAX_FORKS), Vec::new());
+        let mut frames = self.control.call(peer, &Request::GetLists, None).await?.take(MAX_FORKS);
+        let mut lists = Vec::new();
         while let Some(frame) = frames.try_next().await? {
             match Reply::from_bytes(&frame) {
                 Some(Reply::List(list)) if list.verify(topic, owner.as_bytes()) => lists.push(list),
@@ -185,9 +191,12 @@ impl Exchange {
         if self.state.suppliers().is_some_and(|suppliers| !suppliers.contains(&peer)) {
             return Ok(());
         }
+
         let with_lists = || {
             let mut view = self.state.view.borrow().clone();
-            lists.iter().for_each(|list| view.add(list.clone()));
+            for list in &lists {
+                view.add(list.clone());
+            }
             view
         };
         // Several neighbors offer a removal at once, and its manifest may be large.
@@ -197,11 +206,15 @@ impl Exchange {
         } else {
             None
         };
+
         let mut view = with_lists();
         if needs_lists && view.role(peer.as_bytes()).is_some() {
             self.fetch_manifests(peer, &mut view).await?;
         }
-        rosters.into_iter().for_each(|roster| view.names.add(roster));
+        for roster in rosters {
+            view.names.add(roster);
+        }
+
         if view.digest() != self.state.digest() || view.names != self.state.view.borrow().names {
             self.state
                 .commit(Change::Install(view))
@@ -217,13 +230,16 @@ impl Exchange {
     /// A manifest that the peer lacks stays missing. The digest shows that to the next one.
     async fn fetch_manifests(&self, peer: EndpointId, view: &mut View) -> Result<(), StreamError> {
         for id in view.missing_manifests() {
-            let (mut frames, mut bytes) = (self.control.call(peer, &Request::GetManifest(id), None).await?, Vec::new());
+            let mut frames = self.control.call(peer, &Request::GetManifest(id), None).await?;
+            let mut bytes = Vec::new();
             while bytes.len() < Manifest::size(&id)
                 && let Some(frame) = frames.try_next().await?
             {
                 bytes.extend_from_slice(&frame);
             }
-            Manifest::new(id, bytes).into_iter().for_each(|manifest| view.add_manifest(manifest));
+            if let Some(manifest) = Manifest::new(id, bytes) {
+                view.add_manifest(manifest);
+            }
         }
         Ok(())
     }

@@ -59,7 +59,8 @@ impl OpenInvitation {
 
 impl AccessList {
     pub(super) fn new(owner: EndpointId, view: &View) -> Self {
-        let (mut members, mut removed) = (vec![(owner, Role::Admin)], Vec::new());
+        let mut members = vec![(owner, Role::Admin)];
+        let mut removed = Vec::new();
         for id in view.merged().keys().flat_map(EndpointId::from_bytes) {
             match view.entry(id.as_bytes()) {
                 Some(Entry::Member(role)) => members.push((id, role)),
@@ -67,6 +68,7 @@ impl AccessList {
                 None => {}
             }
         }
+
         let named = view.names.merged().names.into_iter().filter(|(_, (_, name))| !name.is_empty());
         let names = named.filter_map(|(key, (_, name))| Some((EndpointId::from_bytes(&key).ok()?, name))).collect();
         Self { version: view.version(), owner, members, removed, has_conflict: view.lists.len() > 1, names }

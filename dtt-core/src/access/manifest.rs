@@ -64,16 +64,22 @@ impl Manifest {
                 .map(|(id, it)| (*id, it.numbers.clone()))
                 .collect()
         });
-        let (mut serving, mut builder) = (log.reader().serve(held), Builder::new());
+
+        let mut serving = log.reader().serve(held);
+        let mut builder = Builder::new();
         loop {
             let messages;
             (messages, serving) = serving.next().await?;
             if messages.is_empty() {
                 // A full manifest keeps what was added last.
-                values.iter().for_each(|record| builder.add(record.bytes()));
+                for record in values {
+                    builder.add(record.bytes());
+                }
                 return Some(builder.finish());
             }
-            messages.iter().for_each(|message| builder.add(&message.envelope));
+            for message in &messages {
+                builder.add(&message.envelope);
+            }
         }
     }
 }

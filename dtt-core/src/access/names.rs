@@ -35,7 +35,9 @@ impl Names {
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
-        other.rosters.iter().for_each(|roster| self.add(roster.clone()));
+        for roster in &other.rosters {
+            self.add(roster.clone());
+        }
         self.invited.extend(other.invited.clone());
     }
 

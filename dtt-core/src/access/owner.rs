@@ -45,15 +45,14 @@ enum InvitationState {
 impl Invitation {
     /// `None` unless it is open.
     pub(super) fn summary(&self, unix_ms: u64, names: &Names) -> Option<InvitationSummary> {
-        let (role, issuer, handle) = (self.role, self.issuer, handle_of(&self.token));
-        let (remaining_ms, name) = (self.expires_ms.saturating_sub(unix_ms), names.invited.get(&handle).cloned());
-        (self.state == InvitationState::Open && remaining_ms > 0).then(|| InvitationSummary {
-            handle,
-            role,
-            issuer,
-            remaining_ms,
-            name: name.unwrap_or_default(),
-        })
+        let remaining_ms = self.expires_ms.saturating_sub(unix_ms);
+        if self.state != InvitationState::Open || remaining_ms == 0 {
+            return None;
+        }
+
+        let handle = handle_of(&self.token);
+        let name = names.invited.get(&handle).cloned().unwrap_or_default();
+        Some(InvitationSummary { handle, role: self.role, issuer: self.issuer, remaining_ms, name })
     }
 }
 
@@ -75,6 +74,7 @@ impl Owner<'_> {
     ) -> Result<(), Denial> {
         self.note_used_invitations();
         self.end_invitations(InvitationState::Expired, &|it| it.expires_ms <= unix_ms);
+
         let invitation = |token: &Hash, role: &Role, lifetime_ms: &u64| Invitation {
             token: *token,
             role: *role,
@@ -167,8 +167,10 @@ impl Owner<'_> {
             InvitationState::Canceled => return Err(Denial::Canceled),
             InvitationState::Open | InvitationState::UsedBy(_) => {}
         }
+
         if self.view.role(guest) < Some(role) {
-            let (entries, name) = (self.granted(&[*guest], role)?, self.view.names.invited.get(&handle_of(&token)));
+            let entries = self.granted(&[*guest], role)?;
+            let name = self.view.names.invited.get(&handle_of(&token));
             let content = self.named(&[*guest], name.map(String::as_str));
             self.invitations[at].state = InvitationState::UsedBy(*guest);
             self.sign_both(entries, content);
@@ -199,10 +201,12 @@ impl Owner<'_> {
     /// The content of a roster in which these keys have a name. Without one, they keep theirs.
     fn named(&self, keys: &[PeerId], name: Option<&str>) -> RosterContent {
         let mut content = self.view.names.merged();
-        for (key, name) in keys.iter().zip(name.into_iter().cycle()) {
+        let Some(name) = name else { return content };
+        for key in keys {
             let (number, present) = content.names.entry(*key).or_default();
             if *present != name {
-                (*number, *present) = (self.view.version().max(*number) + 1, name.to_owned());
+                *number = self.view.version().max(*number) + 1;
+                *present = name.to_owned();
             }
         }
         content
@@ -218,18 +222,23 @@ impl Owner<'_> {
             return Err(Denial::IsOwner);
         }
         let entry = self.view.entry(key).ok_or(Denial::NotListed)?;
+
         // Repeating a removal starts no collection, since a thief may have published to keepers meanwhile.
         if skips_collection {
             Collection::Done.note(&mut self.view.collections, *key);
         } else if matches!(entry, Entry::Member(role) if role >= Role::Writer) {
             Collection::Due.note(&mut self.view.collections, *key);
         }
+
         if let Entry::Member(_) = entry {
-            let (mut entries, manifest) = (self.view.merged(), manifest.filter(|it| it.id.count > 0));
+            let mut entries = self.view.merged();
+            let manifest = manifest.filter(|it| it.id.count > 0);
             let notice = sign_notice(self.topic, self.key, key);
             entries.insert(*key, Entry::Removed { manifest: manifest.as_ref().map(|it| it.id), notice });
             self.sign(entries);
-            manifest.into_iter().for_each(|manifest| self.view.add_manifest(manifest));
+            if let Some(manifest) = manifest {
+                self.view.add_manifest(manifest);
+            }
         }
         Ok(())
     }
@@ -245,7 +254,9 @@ impl Owner<'_> {
                 content.redeemed.insert((handle_of(&invitation.token), guest));
             }
         }
-        let (view, names) = (&*self.view, &self.view.names);
+
+        let view = &*self.view;
+        let names = &view.names;
         let is_changed = names.rosters.len() > 1 || content != names.merged();
         if view.lists.len() > 1 || entries != view.merged() || is_changed && !view.lacks_names() {
             self.view.add(List::sign(self.topic, self.key, self.view.version() + 1, entries));
@@ -266,10 +277,11 @@ impl Owner<'_> {
     }
 
     fn end_invitations(&mut self, state: InvitationState, ends: &dyn Fn(&Invitation) -> bool) {
-        self.invitations
-            .iter_mut()
-            .filter(|it| it.state == InvitationState::Open && ends(it))
-            .for_each(|it| it.state = state);
+        for invitation in self.invitations.iter_mut() {
+            if invitation.state == InvitationState::Open && ends(invitation) {
+                invitation.state = state;
+            }
+        }
     }
 }
 

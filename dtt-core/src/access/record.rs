@@ -40,21 +40,29 @@ pub(super) struct Record {
 impl Record {
     /// Adds what another record says. Its former neighbors count only if this one has none.
     pub(super) fn merge(&mut self, other: &Self) {
-        other.lists.iter().for_each(|list| add_list(&mut self.lists, list.clone()));
+        for list in &other.lists {
+            add_list(&mut self.lists, list.clone());
+        }
         merge_invitations(&mut self.invitations, &other.invitations);
         if self.peers.is_empty() {
             self.peers.clone_from(&other.peers);
         }
         self.names.merge(&other.names);
         self.notices.extend(&other.notices);
-        other.collections.iter().for_each(|(key, state)| state.note(&mut self.collections, *key));
+        for (key, state) in &other.collections {
+            state.note(&mut self.collections, *key);
+        }
     }
 
     pub(super) fn add_to(&self, view: &mut View) {
-        self.lists.iter().for_each(|list| view.add(list.clone()));
+        for list in &self.lists {
+            view.add(list.clone());
+        }
         view.names.merge(&self.names);
         view.notices.extend(&self.notices);
-        self.collections.iter().for_each(|(key, state)| state.note(&mut view.collections, *key));
+        for (key, state) in &self.collections {
+            state.note(&mut view.collections, *key);
+        }
     }
 
     /// The view has to include this record.

@@ -132,13 +132,15 @@ impl AccessState {
         let key = key.ok_or_else(|| {
             Error::argument("secret_key", "not set, but a member of a managed topic needs a lasting key")
         })?;
-        let (own, has_log) = (key.verifying_key().to_bytes(), config.log().path().is_some());
+        let own = key.verifying_key().to_bytes();
+        let has_log = config.log().path().is_some();
         if config.unsigned_messages() {
             return Err(Error::argument("unsigned_messages", "true, but a managed topic takes only signed messages"));
         }
         if own == *owner.as_bytes() && !has_log {
             return Err(Error::argument("log.path", "not set, but the owner of a managed topic needs a log"));
         }
+
         let folders = sources.folders.iter().filter(|_| HAS_FILES);
         let places = folders.map(|path| Tracked::new(Folder::new(path, keys.log_key())));
         #[cfg(target_family = "wasm")]
@@ -150,6 +152,7 @@ impl AccessState {
                 "not set, but a member of a managed topic needs it or state_dir for the access list",
             ));
         }
+
         Ok(Arc::new(Self {
             topic: *keys.topic_id(),
             owner,
@@ -264,12 +267,16 @@ impl AccessState {
         if storage.is_closed {
             return Err(Error::Closed("the topic"));
         }
+
         let mut view = self.view.borrow().clone();
         let mut record = storage.read(&mut view).await?;
-        let (only_reads, read) = (matches!(change, Change::None), view.digest());
+        let read = view.digest();
+
+        let only_reads = matches!(change, Change::None);
         let is_supplied = matches!(change, Change::Supplied);
         let outcome = self.change(&mut view, &mut record, change);
         record.take_from(&view);
+
         // Any record in the log will do, since one is written at the first join, before the first message.
         let lacks_list = self.lacks_list() && !is_supplied && storage.places[0].record.is_none();
         if let Err(error) = storage.write(&record, &view, usize::from(lacks_list)).await
@@ -278,6 +285,7 @@ impl AccessState {
         {
             return Err(error);
         }
+
         self.install(view);
         if self.lacks_list.swap(lacks_list, Ordering::SeqCst) != lacks_list {
             // A broadcast may be waiting for this.
@@ -308,8 +316,12 @@ impl AccessState {
             Change::None | Change::Supplied => {}
             Change::Install(other) => {
                 owner.view.names.merge(&other.names);
-                other.lists.into_iter().for_each(|list| owner.view.add(list));
-                other.manifests.into_iter().for_each(|manifest| owner.view.add_manifest(manifest));
+                for list in other.lists {
+                    owner.view.add(list);
+                }
+                for manifest in other.manifests {
+                    owner.view.add_manifest(manifest);
+                }
             }
             Change::Notice(notice) => drop(owner.view.notices.insert(self.own, notice)),
             Change::Command { caller, command, manifest } => {
@@ -323,6 +335,7 @@ impl AccessState {
             Change::Collected(key) => Collection::Done.note(&mut owner.view.collections, key),
             Change::Peers(peers) => record.peers = peers,
         }
+
         if self.is_owner() {
             owner.reconcile();
         }
@@ -337,10 +350,15 @@ impl Storage {
         for (rank, place) in self.places.iter_mut().enumerate() {
             let read = place.read().await;
             tolerate_unreadable(rank, place, read)?;
-            place.record.iter().for_each(|stored| record.merge(stored));
+            if let Some(stored) = &place.record {
+                record.merge(stored);
+            }
         }
-        self.released.iter().flat_map(|files| &files.records).for_each(|released| record.merge(released));
+        for released in self.released.iter().flat_map(|files| &files.records) {
+            record.merge(released);
+        }
         record.add_to(view);
+
         for id in view.missing_manifests() {
             let mut found = self.released.iter().find_map(|files| files.manifest(id));
             for place in &mut self.places {
@@ -348,7 +366,9 @@ impl Storage {
                     found = place.read_manifest(id).await;
                 }
             }
-            found.into_iter().for_each(|manifest| view.add_manifest(manifest));
+            if let Some(manifest) = found {
+                view.add_manifest(manifest);
+            }
         }
         Ok(record)
     }

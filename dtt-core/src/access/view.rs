@@ -62,8 +62,12 @@ impl View {
 
     pub(super) fn digest(&self) -> Hash {
         let mut hasher = blake3::Hasher::new();
-        self.lists.iter().for_each(|list| _ = hasher.update(list.signature.as_flattened()));
-        self.manifests.iter().for_each(|manifest| _ = hasher.update(&manifest.id.hash));
+        for list in &self.lists {
+            hasher.update(list.signature.as_flattened());
+        }
+        for manifest in &self.manifests {
+            hasher.update(&manifest.id.hash);
+        }
         hasher.finalize().into()
     }
 

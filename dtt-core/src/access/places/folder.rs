@@ -46,7 +46,8 @@ impl Place for Folder {
 
     /// Overwrites the newest copy last, so that a crash always leaves a whole one.
     fn save(self: Arc<Self>, record: Record) -> Pending<bool> {
-        let (generation, sealed) = (record.generation, record.seal(&self.key));
+        let generation = record.generation;
+        let sealed = record.seal(&self.key);
         self.locked(move |this| {
             let (stored, newest) = this.newest()?.map_or((0, 1), |(record, copy)| (record.generation, copy));
             if stored + 1 != generation {
@@ -95,7 +96,8 @@ impl Folder {
 
     /// The newest record, and the number of a copy that has it.
     fn newest(&self) -> io::Result<Option<(Record, usize)>> {
-        let (mut records, mut damaged) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut damaged = 0;
         for (copy, ending) in COPIES.into_iter().enumerate() {
             let sealed = disk::read(&self.file(ending))?.unwrap_or_default();
             match Record::open(&self.key, &sealed) {
@@ -126,10 +128,12 @@ impl Folder {
         self: Arc<Self>,
         work: impl Fn(&Self) -> io::Result<T> + Send + Sync + 'static,
     ) -> Pending<T> {
-        let (work, deadline) = (Arc::new(work), Instant::now() + timers::LOCK_TIMEOUT);
+        let work = Arc::new(work);
+        let deadline = Instant::now() + timers::LOCK_TIMEOUT;
         Box::pin(async move {
             loop {
-                let (this, work) = (self.clone(), work.clone());
+                let this = self.clone();
+                let work = work.clone();
                 let attempt = blocking(move || {
                     let _in_use = IN_USE.lock().unpoisoned();
                     let _lock = lock(&this.path)?;

@@ -77,7 +77,9 @@ impl Tracked {
         loop {
             let stored = self.record.clone().unwrap_or_default();
             merged.generation = stored.generation;
-            let (named, named_before) = (merged.manifests(), stored.manifests());
+
+            let named = merged.manifests();
+            let named_before = stored.manifests();
             for manifest in view.manifests.iter().filter(|it| named.contains(&it.id)) {
                 let id = manifest.id;
                 if self.manifests.contains(&id) || named_before.contains(&id) && self.read_manifest(id).await.is_some()
@@ -87,16 +89,20 @@ impl Tracked {
                 self.place.clone().save_manifest(id, Some(manifest.bytes.clone())).await?;
                 self.manifests.insert(id);
             }
+
             if self.record.as_ref() == Some(&merged) {
                 return Ok(());
             }
             merged.generation += 1;
             if !self.place.clone().save(merged.clone()).await? {
                 self.read().await?;
-                self.record.iter().for_each(|newer| merged.merge(newer));
+                if let Some(newer) = &self.record {
+                    merged.merge(newer);
+                }
                 continue;
             }
             self.record = Some(merged);
+
             for id in named_before.into_iter().filter(|id| !named.contains(id)) {
                 self.manifests.remove(&id);
                 if let Err(error) = self.place.clone().save_manifest(id, None).await {
