@@ -34,8 +34,10 @@ pub(super) struct StoreJob {
 impl StoreJob {
     /// Stores the record. Returns true when a DHT node took it. Gives up when nobody reads the slot anymore.
     pub(super) async fn run(self) -> bool {
-        let (slot, dht) = (self.slot, &self.discovery.context.dht);
+        let slot = self.slot;
+        let dht = &self.discovery.context.dht;
         let urgency = if self.content.peers().next().is_none() { Urgency::Lonely } else { Urgency::Rest };
+
         for attempt in 0..=dht.config().retries() {
             // Made again for each attempt: a later one needs a higher sequence number.
             let stored = match self.item() {
@@ -50,6 +52,7 @@ impl StoreJob {
                     return false;
                 }
             };
+
             match stored {
                 Ok(()) => {
                     self.discovery.counters.stored();
@@ -61,6 +64,7 @@ impl StoreJob {
                     tracing::debug!(target: "dtt::topic", slot, attempt, %error, "record not stored");
                 }
             }
+
             if attempt < dht.config().retries() {
                 sleep(dht.retry_pause()).await;
             }

@@ -149,7 +149,10 @@ impl ClockSkew {
         keys: &Keys,
     ) -> Option<Scan> {
         let scan_delay = scan_delay(limit).filter(|_| self.may_scan() && counters.joined.get() == 0)?;
-        let (this, dht, keys) = (self.clone(), dht.clone(), keys.clone());
+        let this = self.clone();
+        let dht = dht.clone();
+        let keys = keys.clone();
+
         // In a task of its own: a rotation that the application provides may block or panic.
         let scan = crate::base::task::spawn(async move {
             sleep(scan_delay).await;
@@ -157,6 +160,7 @@ impl ClockSkew {
             while counters.lookups_answered.get() == 0 {
                 sleep(timers::SKEW_SCAN_POLL_INTERVAL).await;
             }
+
             if finds_nobody()
                 && let Some(mut scanning) = this.begin()
             {
@@ -171,6 +175,7 @@ impl ClockSkew {
         let now = unix_minute(0);
         let slots = keys.slots_around(unix_seconds(), MIN_OFFSET..=MAX_OFFSET);
         let (first, rest) = slots.split_at(FIRST_SLOTS.min(slots.len()));
+
         let mut answered_all = true;
         for slots in [first].into_iter().chain(rest.chunks(MORE_SLOTS)) {
             let mut lookups: SelectAll<_> = SelectAll::new();
@@ -180,6 +185,7 @@ impl ClockSkew {
                     dht.lookup(keys.place(), Urgency::Rest, Effort::Little, Lane::Maintenance).take(MAX_VALUES);
                 lookups.push(lookup.map(move |found| (keys.clone(), found)).boxed());
             }
+
             while let Some((keys, found)) = lookups.next().await {
                 match found {
                     Found::Value(value, _) => {
@@ -191,6 +197,7 @@ impl ClockSkew {
                     Found::End { answered } => answered_all &= answered,
                 }
             }
+
             if !answered_all || self.lock().offsets != Offsets::default() {
                 break;
             }

@@ -111,8 +111,11 @@ impl Connector {
     /// Ends the connections and begins another one. Returns whether there is one now.
     pub(super) async fn renew(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
         let round_trip = established.iter().filter_map(|(connection, _)| connection.round_trip()).max();
-        established.iter().for_each(|(connection, _)| connection.close(0, NO_ANSWER));
+        for (connection, _) in &established {
+            connection.close(0, NO_ANSWER);
+        }
         drop(established);
+
         // The peer forgets us only if it takes notice of the end before the next connection begins.
         sleep(timers::RECONNECT_DELAY + round_trip.unwrap_or_default()).await;
         self.0.peers.dial(peer, DialPriority::Waiting).await

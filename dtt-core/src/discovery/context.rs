@@ -50,7 +50,9 @@ impl Context {
 
     /// Tells the peer table that a peer lives, or that the program asks for it.
     pub(crate) fn clear_backoff(&self, peer: &EndpointId) {
-        self.connector.iter().for_each(|connector| connector.peers().clear_backoff(peer));
+        if let Some(connector) = &self.connector {
+            connector.peers().clear_backoff(peer);
+        }
     }
 
     pub(crate) fn topic_id(&self) -> &TopicId {

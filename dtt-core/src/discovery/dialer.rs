@@ -250,6 +250,7 @@ async fn dial(discovery: &Discovery, peer: EndpointAddr, found_by: FoundBy) -> b
     if !peer.is_empty() {
         addresses.may_be_at(peer);
     }
+
     let connects = timeout_in_steps(timers::CACHED_PEER_DIAL_TIMEOUT, connector.peers().dial(id, DialPriority::Cached))
         .await
         == Ok(true);

@@ -74,13 +74,17 @@ pub(crate) struct DiscoveryDriver {
 
 impl DiscoveryDriver {
     pub(crate) fn new(discovery: Arc<Discovery>) -> Self {
-        let (clock, context) = (Clock::start(), &discovery.context);
-        let (config, me) = (&context.config, context.me());
+        let clock = Clock::start();
+        let context = &discovery.context;
+        let config = &context.config;
+        let me = context.me();
         debug_assert_eq!(config.protocol(), context.keys.protocol());
+
         let wait = config.bootstrap_config().address_wait();
         let dialer = Dialer::new(discovery.clone());
         let mut finder = Finder::default();
         finder.restart(context);
+
         Self {
             finder,
             witness_join: None.into(),
@@ -109,6 +113,7 @@ impl DiscoveryDriver {
         if self.timer.is_elapsed() || wanted.is_some_and(|wanted| wanted != self.timer.deadline()) {
             self.timer.reset(wanted.unwrap_or_else(|| Instant::now() + timers::IDLE_POLL_INTERVAL));
         }
+
         tokio::select! {
             Some((slot, found)) = self.lookups.next() => self.found(slot, found),
             Some((slot, stored)) = &mut self.store => {
@@ -118,7 +123,11 @@ impl DiscoveryDriver {
                 }
                 self.input(Input::StoreDone { slot, stored });
             }
-            Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.unreachable(peer)),
+            Some(failed) = self.joins.next() => {
+                if let Some(peer) = failed {
+                    self.unreachable(peer);
+                }
+            }
             () = self.dialer.step() => {}
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = &mut self.witness_join => {
@@ -313,6 +322,7 @@ impl DiscoveryDriver {
 
     pub(crate) fn found(&mut self, slot: u64, found: Found) {
         self.observe_nat();
+
         match found {
             Found::Value(value, seq) => {
                 self.slots.saw(slot, seq);
@@ -329,7 +339,9 @@ impl DiscoveryDriver {
             Found::End { answered } => {
                 self.finder.lookup_ended(answered);
                 let counters = &self.discovery.counters;
-                if answered { &counters.lookups_answered } else { &counters.lookups_unanswered }.add(1);
+                let counter = if answered { &counters.lookups_answered } else { &counters.lookups_unanswered };
+                counter.add(1);
+
                 if answered && !self.tracker.is_joined() && self.slots.is_hidden(slot) {
                     self.discovery.context.dht.doubt();
                 }
@@ -356,6 +368,7 @@ impl DiscoveryDriver {
         let own = record.pub_key() == self.me;
         // A content of another format names no nodes.
         let content: GossipRecordContent = record.content().unwrap_or_default();
+
         if new {
             tracing::debug!(
                 target: "dtt::topic",
@@ -365,24 +378,23 @@ impl DiscoveryDriver {
                 own,
                 "record found"
             );
+
             // The addresses come first: the dial that follows needs them.
             let well_formed = self.discovery.context.addresses.as_ref().is_none_or(|addresses| {
                 let extension = record.content_bytes().get(GossipRecordContent::BYTES..).unwrap_or_default();
-                self.discovery
-                    .context
-                    .keys
-                    .decode_hints(extension)
-                    .map(|hints| addresses.learn(record, &content, hints))
-                    .is_ok()
+                let Ok(hints) = self.discovery.context.keys.decode_hints(extension) else { return false };
+                addresses.learn(record, &content, hints);
+                true
             });
             if !own {
-                EndpointId::from_bytes(&record.pub_key())
-                    .iter()
-                    .for_each(|peer| self.discovery.context.clear_backoff(peer));
+                if let Ok(peer) = EndpointId::from_bytes(&record.pub_key()) {
+                    self.discovery.context.clear_backoff(&peer);
+                }
                 self.discovery.counters.accepted();
                 self.discovery.counters.hints_malformed.add(u64::from(!well_formed));
             }
         }
+
         let seen = SeenRecord::new(slot, record, &content);
         self.finder.record_found(&seen);
         if !own && !self.tracker.is_joined() {
@@ -396,47 +408,16 @@ impl DiscoveryDriver {
         if more || !self.budget.try_take(sent.len(), Instant::now()) {
             self.input(Input::Missed);
         } else {
-            sent.iter().for_each(|content| self.input(Input::Sent(message_hash(content))));
+            for content in &sent {
+                self.input(Input::Sent(message_hash(content)));
+            }
         }
+
         while let Some(action) = self.tracker.next_action() {
             match action {
-                Action::Lookup { slot } => {
-                    self.discovery.counters.lookups.add(1);
-                    self.finder.lookup_began();
-                    let (now, is_joined) = (unix_seconds(), self.tracker.is_joined());
-                    let is_urgent = self.slots.looks_up(slot, now) && !is_joined;
-                    let effort = if is_joined { Effort::Full } else { self.slots.effort(slot, now) };
-                    if self.tracker.is_misled() {
-                        self.discovery.context.dht.doubt();
-                    }
-                    let place = self.slots.keys(slot).place();
-                    let urgency = if is_urgent { Urgency::First } else { Urgency::Rest };
-                    let lane = if is_joined { Lane::Maintenance } else { Lane::Joining };
-                    let found = self.discovery.context.dht.lookup(place, urgency, effort, lane);
-                    self.lookups.push(found.map(move |found| (slot, found)).boxed());
-                }
+                Action::Lookup { slot } => self.begin_lookup(slot),
                 Action::Store { slot, content } => self.begin_store(slot, *content),
-                Action::Join { peers, reason } => {
-                    let ids = peers.iter().filter_map(|peer| EndpointId::from_bytes(peer).ok()).collect::<Vec<_>>();
-                    let counters = &self.discovery.counters;
-                    let counter = match reason {
-                        JoinReason::Bootstrap => &counters.dials_bootstrap,
-                        JoinReason::Bubble => &counters.dials_bubble,
-                        JoinReason::Overlap => &counters.dials_overlap,
-                    };
-                    counters.dialed(counter, ids.len());
-                    if reason == JoinReason::Bootstrap {
-                        self.discovery.search.dialed(&ids);
-                        ids.iter().for_each(|id| self.discovery.joins.note_found(*id, FoundBy::Dht));
-                    }
-                    tracing::debug!(
-                        target: "dtt::topic",
-                        ?reason,
-                        peers = ?peers.iter().map(short).collect::<Vec<String>>(),
-                        "dialing"
-                    );
-                    self.begin_join(ids, reason);
-                }
+                Action::Join { peers, reason } => self.dial(&peers, reason),
                 Action::State(state) => {
                     match state {
                         TopicState::LookingUp => continue,
@@ -456,6 +437,52 @@ impl DiscoveryDriver {
                 }
             }
         }
+    }
+
+    fn begin_lookup(&mut self, slot: u64) {
+        self.discovery.counters.lookups.add(1);
+        self.finder.lookup_began();
+
+        let now = unix_seconds();
+        let is_joined = self.tracker.is_joined();
+        let is_urgent = self.slots.looks_up(slot, now) && !is_joined;
+        let effort = if is_joined { Effort::Full } else { self.slots.effort(slot, now) };
+        if self.tracker.is_misled() {
+            self.discovery.context.dht.doubt();
+        }
+
+        let place = self.slots.keys(slot).place();
+        let urgency = if is_urgent { Urgency::First } else { Urgency::Rest };
+        let lane = if is_joined { Lane::Maintenance } else { Lane::Joining };
+        let found = self.discovery.context.dht.lookup(place, urgency, effort, lane);
+        self.lookups.push(found.map(move |found| (slot, found)).boxed());
+    }
+
+    /// Counts the dials that the tracker asks for, and begins their join.
+    fn dial(&mut self, peers: &[PeerId], reason: JoinReason) {
+        let ids = peers.iter().filter_map(|peer| EndpointId::from_bytes(peer).ok()).collect::<Vec<_>>();
+        let counters = &self.discovery.counters;
+        let counter = match reason {
+            JoinReason::Bootstrap => &counters.dials_bootstrap,
+            JoinReason::Bubble => &counters.dials_bubble,
+            JoinReason::Overlap => &counters.dials_overlap,
+        };
+        counters.dialed(counter, ids.len());
+
+        if reason == JoinReason::Bootstrap {
+            self.discovery.search.dialed(&ids);
+            for id in &ids {
+                self.discovery.joins.note_found(*id, FoundBy::Dht);
+            }
+        }
+
+        tracing::debug!(
+            target: "dtt::topic",
+            ?reason,
+            peers = ?peers.iter().map(short).collect::<Vec<String>>(),
+            "dialing"
+        );
+        self.begin_join(ids, reason);
     }
 
     fn begin_store(&mut self, slot: u64, content: GossipRecordContent) {
@@ -488,10 +515,13 @@ impl DiscoveryDriver {
         let Ok(sender) = self.discovery.membership.sender() else { return };
         self.steps.note_activity();
         let limit = self.discovery.context.config.timeouts().join_peer_timeout();
+
         for peer in &peers {
-            let rest = self.discovery.supervise(*peer, reason == JoinReason::Bootstrap);
-            rest.into_iter().for_each(|rest| self.in_background(rest));
+            if let Some(rest) = self.discovery.supervise(*peer, reason == JoinReason::Bootstrap) {
+                self.in_background(rest);
+            }
         }
+
         let dialed = peers.clone();
         let join = async move {
             match timeout(limit, sender.join(peers)).await {

@@ -56,6 +56,7 @@ impl Machine {
         let interfaces_fault = platform::interfaces_fault();
         let has_no_ipv4 = !is_here && interfaces_fault.is_none() && !address_ranking::has_ipv4();
         let Some(addresses) = addresses else { return Self { interfaces_fault, has_no_ipv4, ..Self::default() } };
+
         let own = addresses.endpoint().addr();
         let relay = match addresses.endpoint().failed_relay() {
             Some(failed) if failed.auth_denied_reason().is_some() => Relay::Refused,
@@ -66,9 +67,11 @@ impl Machine {
             None if addresses.expects_relay() => Relay::NotReached,
             None => Relay::Off,
         };
+
         // A server in a cloud often has only a private address on its interface.
         let mut ips = own.ip_addrs().map(|address| address.ip()).chain(outside.map(|outside| outside.ip));
         let ignored = ips.find_map(ignored).filter(|_| bootstrap.is_none());
+
         Self {
             lost_socket: sockets::lost(addresses.endpoint()).await.map(|lost| lost.why),
             interfaces_fault,

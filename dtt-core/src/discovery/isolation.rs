@@ -128,6 +128,7 @@ fn main_cause(evidence: &Evidence) -> String {
              already, which is the limit; start another keeper, or another member without that option"
         );
     }
+
     if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();
     }
@@ -141,6 +142,7 @@ fn main_cause(evidence: &Evidence) -> String {
     if let Some(fault) = gateway::fault().filter(|_| evidence.search.records == 0) {
         return fault;
     }
+
     let mut progress = match evidence.near {
         // Members on the local network are the most promising.
         Some(near) if near.seen > 0 => near.to_string(),
@@ -151,6 +153,7 @@ fn main_cause(evidence: &Evidence) -> String {
         progress +=
             "; no member in the ticket was reached: it may have stopped or moved, or a firewall closes its UDP port";
     }
+
     if !has_reached_non_member(evidence) {
         return progress;
     }
@@ -187,6 +190,7 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
     let Evidence { stats, search, clock, machine, .. } = evidence;
     let refused = stats.records_refused;
     let accents = if evidence.has_accents { ACCENTS } else { "" };
+
     if search.shows_members() {
         format!("{}; {search}{}", search.records(), relay_would_help(evidence))
     } else if search.records > 0 {
@@ -226,7 +230,8 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
          on the local network (option lan)"
             .into()
     } else {
-        let (begun, unanswered) = (stats.lookups, stats.lookups_unanswered);
+        let begun = stats.lookups;
+        let unanswered = stats.lookups_unanswered;
         let ticket = match machine.relay {
             Relay::Connected => "; if UDP is blocked, a ticket with addresses still works through the relay",
             _ => relay_would_help(evidence),

@@ -16,6 +16,7 @@ pub(crate) fn own_address(
 ) -> BoxStream<'static, ()> {
     let once = futures_util::stream::iter([()]).chain(futures_util::stream::pending());
     let Some(addresses) = addresses.filter(|_| policy != AddressHints::Off) else { return once.boxed() };
+
     let relay_until = addresses.expects_relay().then(|| Instant::now() + wait);
     let mut last = Vec::new();
     let watched = addresses.clone();

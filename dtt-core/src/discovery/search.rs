@@ -164,7 +164,9 @@ impl fmt::Display for Summary {
         if self.dials == 0 {
             return f.write_str("no node was dialed yet");
         }
-        let (dials, dialed) = (counted(self.dials, "dial"), counted(self.dialed, "node"));
+
+        let dials = counted(self.dials, "dial");
+        let dialed = counted(self.dialed, "node");
         let under_way = self.dialed - self.not_reached - self.not_answered;
         let outcomes = [
             (self.not_reached, "could not be reached"),
@@ -173,6 +175,7 @@ impl fmt::Display for Summary {
         ];
         let told = outcomes.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}"));
         write!(f, "{dials} to {dialed}: {}", told.collect::<Vec<_>>().join(", "))?;
+
         let all_gone = self.not_reached == self.dialed;
         f.write_str(if all_gone { "; these nodes are gone, or cannot be reached from here" } else { "" })
     }

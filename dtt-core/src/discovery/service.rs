@@ -160,6 +160,7 @@ impl Discovery {
     ) -> Option<impl Future<Output = ()> + Send + use<>> {
         let connector = self.context.connector.clone()?;
         let asked = PendingJoin::new(peer, self)?;
+
         Some(async move {
             let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
             let acknowledged = connector.peers().acknowledged(&peer);
@@ -174,11 +175,13 @@ impl Discovery {
             if is_done() {
                 return;
             }
+
             asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
             if !asked.discovery.membership.has_neighbors() {
                 tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer has connected, but does not answer the join");
                 asked.discovery.search.join_unanswered();
             }
+
             // Such a peer is slow or has refused the join. Another handshake would only add to its work.
             let is_alive = !asked.discovery.context.keys.has_foreign_peers()
                 && connector.peers().acknowledged(&peer) > acknowledged;
@@ -186,6 +189,7 @@ impl Discovery {
                 return;
             }
             asked.join().await;
+
             let established = connector.wait(peer).await;
             let is_done = asked.is_answered() || asked.discovery.membership.has_neighbors();
             if !is_done
@@ -209,11 +213,13 @@ impl Discovery {
         limit: Duration,
         joined: impl Future<Output = Result<()>>,
     ) -> Result<()> {
-        let (since, context) = (Instant::now(), &self.context);
+        let since = Instant::now();
+        let context = &self.context;
         let this = self.clone();
         let finds_nobody = move || !this.context.mode.is_paused() && !this.search.summary().shows_members();
         let _look =
             self.clock_skew.scan(limit, self.counters.clone(), finds_nobody, context.me(), &context.dht, &context.keys);
+
         let mut fault = None;
         let probe = async {
             // By then a relay that works is connected, and is not probed.
@@ -231,11 +237,13 @@ impl Discovery {
         if let Ok(joined) = joined {
             return joined;
         }
+
         let stats = self.counters.snapshot();
         let clock = if stats.joined == 0 { self.clock_skew.describe_skew() } else { None };
         let bootstrap = context.config.dht_config().bootstrap().as_deref();
         // A DHT server knows itself.
         let has_no_dht = bootstrap.is_some_and(<[String]>::is_empty) && context.dht.nodes(2).await.len() < 2;
+
         let why = explain_isolation(&Evidence {
             // A page has no address, and `bindings/web/lib/network.ts` appends to the end of the cause.
             details: HAS_UDP.then(|| self.details()),

@@ -56,7 +56,8 @@ impl KeySchedule for TopicKeys {
 
     fn slots_around(&self, unix_seconds: u64, _: RangeInclusive<u64>) -> Vec<u64> {
         // The hour before and after, and then whole hours, as with a wrong time zone.
-        let (now, hour) = (Period::at(unix_seconds).number(), 3600 / PERIOD);
+        let now = Period::at(unix_seconds).number();
+        let hour = 3600 / PERIOD;
         let offsets = (0..=hour).chain((2..=MAX_HOURS).map(|hours| hours * hour));
         let mut slots: Vec<u64> =
             offsets.flat_map(|offset| [now + offset, now.saturating_sub(offset)]).skip(1).collect();

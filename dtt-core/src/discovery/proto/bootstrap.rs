@@ -208,6 +208,7 @@ impl Bootstrap {
         // Our own records are no sign that others are here now.
         let current = (named || round.slots.contains(&record.slot)) && record.publisher != core.me;
         round.found_records |= current;
+
         let choices = std::iter::once(record.publisher).chain(record.peers.iter().copied());
         let mut choices: Vec<PeerId> = choices.filter(|peer| *peer != core.me).collect();
         // Any node of a swarm will do. The shuffle spreads newcomers over the swarm.
@@ -217,6 +218,7 @@ impl Bootstrap {
         if let Some(at) = choices.iter().position(|peer| *peer == record.publisher).filter(|at| *at > 1) {
             choices.swap(1, at);
         }
+
         let earlier = round.choices.get(&record.publisher).copied().unwrap_or_default();
         let mut new = 0;
         for (place, peer) in choices.into_iter().enumerate() {
@@ -224,14 +226,16 @@ impl Bootstrap {
                 known.named |= named;
                 continue;
             }
+
             let dialed = self.dialed.get(&peer);
             round.found_news |= current && dialed.is_none();
             let waits = dialed.is_some_and(|dialed| dialed.not_before > now.mono);
             if waits {
                 continue;
             }
-            let (times, minute) = (dialed.map_or(0, |dialed| dialed.times), record.minute);
-            let candidate = Candidate { peer, times, named, rank: earlier + place, minute };
+
+            let times = dialed.map_or(0, |dialed| dialed.times);
+            let candidate = Candidate { peer, times, named, rank: earlier + place, minute: record.minute };
             new += 1;
             if round.candidates.len() < MAX_CANDIDATES {
                 round.candidates.push(candidate);
@@ -239,6 +243,7 @@ impl Bootstrap {
                 round.candidates[core.rng.random_range(..MAX_CANDIDATES)] = candidate;
             }
         }
+
         if round.choices.len() < MAX_PUBLISHERS || round.choices.contains_key(&record.publisher) {
             round.choices.insert(record.publisher, earlier + new);
         }
@@ -263,12 +268,14 @@ impl Bootstrap {
         if core.times.is_new(now) && slots.starts_with(&[own, own.saturating_sub(1)]) {
             slots.swap(0, 1);
         }
+
         for slot in &slots {
             // A lookup that is in progress serves as well. A lookup that has ended is repeated.
             if core.slots.begin(*slot, now) {
                 core.act(Action::Lookup { slot: *slot });
             }
         }
+
         let round = Round {
             began: now.mono,
             slots,
@@ -283,14 +290,18 @@ impl Bootstrap {
             settle_until: now.mono,
             settled: true,
         };
+
         // The nodes that an earlier lookup showed can be dialed before the new lookup ends, or if there is none: the
         // only record may be one of the minute before.
         let mut shown = round.slots.clone();
-        shown.extend(
-            self.last_slot.map(|newest| newest.saturating_sub(1)).filter(|before| !round.slots.contains(before)),
-        );
+        if let Some(before) = self.last_slot.map(|newest| newest.saturating_sub(1))
+            && !round.slots.contains(&before)
+        {
+            shown.push(before);
+        }
         let of = |slot: &u64| core.slots.records(*slot).iter().chain(core.slots.own_record(*slot)).cloned();
         let known: Vec<SeenRecord> = shown.iter().flat_map(of).collect();
+
         self.round = Some(round);
         for record in known {
             self.consider(core, now, &record, false);

@@ -34,7 +34,8 @@ impl DialBack {
     }
 
     pub(super) fn stored(&mut self, now: Now) {
-        (self.published, self.dials) = (Some(now.minute()), 0);
+        self.published = Some(now.minute());
+        self.dials = 0;
     }
 
     /// Handles another node's record.

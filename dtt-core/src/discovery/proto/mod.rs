@@ -99,10 +99,12 @@ impl Tracker {
             poll: None,
             epoch: None,
         };
+
         core.actions.push_back(Action::State(TopicState::LookingUp));
         let mut bootstrap = Bootstrap::default();
         bootstrap.start(&mut core, now);
         let publisher = Publisher::new(&core, now);
+
         Self {
             core,
             bootstrap,
@@ -120,6 +122,7 @@ impl Tracker {
     /// Handles an input.
     pub fn handle(&mut self, now: Now, input: Input) {
         self.notice_clock_jump(now);
+
         let core = &mut self.core;
         match input {
             Input::NeighborUp(peer) => self.add_neighbor(now, peer, NeighborKind::Member),

@@ -295,12 +295,14 @@ impl Publisher {
                 }
             };
         }
+
         let Plan::Looking { place, over_others } = self.plan else { return };
         // On many storing nodes, a record without neighbors would take the place of one that leads to a swarm. If its
         // publisher were killed soon afterwards, the record would hide the swarm from the nodes that come next.
         if trying {
             return;
         }
+
         // If another minute begins while the lookup is in progress, that minute counts.
         let of = match place {
             TargetSlot::Before if core.is_joined() => now.before(),
@@ -310,12 +312,14 @@ impl Publisher {
         if core.want_slot(core.slot(of), timers::PUBLISH_LOOKUP_TTL, now) {
             let published = self.publish(core, now, of, led_nowhere, over_others);
             self.schedule(core, now);
+
             let next = core.times.ahead(now).minute();
             let misses_turn = of.minute() <= now.minute() && next > now.minute() && self.turn != Some(next);
             if misses_turn && core.is_joined() && shares_turns(core) && self.publishes(core) {
                 // This record came instead of the turn of the minute to come.
                 self.plan = Plan::Turn(now.mono + core.jitter(timers::MISSED_TURN_JITTER));
             }
+
             if !published && !core.is_joined() {
                 // The records in the slot may lead nowhere.
                 let again = now.mono + timers::FULL_SLOT_RETRY_DELAY + core.jitter(timers::FULL_SLOT_RETRY_DELAY / 4);
@@ -334,14 +338,17 @@ impl Publisher {
         if limit == 0 {
             return false;
         }
+
         let leads_here = core.slots.records(slot).iter().any(|record| core.names_us(record));
-        if std::mem::take(&mut self.needs_repair) && core.is_joined() {
+        let needs_repair = std::mem::take(&mut self.needs_repair);
+        if needs_repair && core.is_joined() {
             // Where many come and are killed, the record is stored all the same.
             if leads_here && !over_others {
                 return false;
             }
             over_others = true;
         }
+
         let crowd = self.policy.is_full(core.slots.records(slot), limit, now);
         if crowd && !over_others && !self.publishes_over_others(core, slot, led_nowhere) {
             return false;
@@ -349,12 +356,14 @@ impl Publisher {
         if !crowd {
             self.full = 0;
         }
+
         self.policy.stores(slot, core.slot(now));
         let again = self.isolated && !core.is_joined() && self.published.is_some();
         self.replaced = if again { self.replaced.saturating_add(1) } else { 0 };
         self.published = Some(Published { slot, turn: of.minute(), at: now.mono });
         self.stored = None;
         self.isolated = !core.is_joined();
+
         let content = core.content();
         core.act(Action::Store { slot, content });
         true

@@ -105,12 +105,14 @@ impl Slots {
             }
             return true;
         }
+
         if view.records.len() < MAX_RECORDS {
             view.records.push(record);
             view.shown.push(now.mono);
         } else {
             let at = rng.random_range(..MAX_RECORDS);
-            (view.records[at], view.shown[at]) = (record, now.mono);
+            view.records[at] = record;
+            view.shown[at] = now.mono;
         }
         true
     }
@@ -132,7 +134,9 @@ impl Slots {
 
     /// Gives up all lookups, since no answers will come anymore.
     pub(super) fn give_up(&mut self) {
-        self.by_slot.values_mut().for_each(|view| view.looking_until = None);
+        for view in self.by_slot.values_mut() {
+            view.looking_until = None;
+        }
     }
 
     /// Ends lookups whose answer was lost, and forgets records that no lookup has shown for long.

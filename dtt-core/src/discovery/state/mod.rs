@@ -160,6 +160,7 @@ impl State {
         // Otherwise old content could replace new content.
         let _writing = self.0.writing.lock().unpoisoned();
         let Inner { folder, topics, .. } = &*self.0;
+
         let changed: Vec<_> = {
             let topics = topics.lock().unpoisoned();
             let changed = |(name, (key, peers)): (&String, &(FileKey, KnownPeers))| {
@@ -173,6 +174,7 @@ impl State {
             };
             topics.iter().filter_map(changed).collect()
         };
+
         for (name, content) in &dhts {
             folder.write(name, content);
         }
@@ -181,15 +183,18 @@ impl State {
                 peers.table().is_unsaved = true;
             }
         }
-        let (has_dhts, has_topics) = (!dhts.is_empty(), !changed.is_empty());
+        let has_topics = !changed.is_empty();
         drop(changed);
+
         // What could not be written stays for the next time, if there can be one.
         let is_ours = folder.is_ours();
         topics.lock().unpoisoned().retain(|_, (_, peers)| peers.is_used() || (is_ours && peers.table().is_unsaved));
-        for (ending, most, has) in [(TOPIC, MAX_TOPICS, has_topics), (DHT, MAX_DHTS, has_dhts)] {
-            if has {
-                folder.keep_newest(ending, most);
-            }
+
+        if has_topics {
+            folder.keep_newest(TOPIC, MAX_TOPICS);
+        }
+        if !dhts.is_empty() {
+            folder.keep_newest(DHT, MAX_DHTS);
         }
     }
 }

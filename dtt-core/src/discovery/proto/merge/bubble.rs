@@ -61,10 +61,11 @@ impl Bubble {
     /// If a node has few neighbors a moment after joining, it joins more of the nodes that the bootstrap found. If a
     /// merge brought no neighbor, it tries other nodes: an attacker's records name nodes that do not exist.
     fn settle(&mut self, core: &mut Core, now: Now) {
-        if !self.settle.is_due(core, now) {
+        if !self.settle.take_due(core, now) {
             return;
         }
         let Some(settings) = core.config.merge_config().bubble_merge().enabled().cloned() else { return };
+
         let records = if self.settle.follow_joining() { recent_records(core, now) } else { worth_joining(core, now) };
         if core.neighbors.len() >= settings.min_neighbors() {
             // Nodes that started at once may have become several groups, each with enough neighbors. Usually one node of each
@@ -75,12 +76,14 @@ impl Bubble {
             if is_first && are_early && self.settle.look_up(core, now) {
                 return;
             }
+
             // The first ones of a group look early, and nobody else in it may see the other group.
             if is_first || self.settle.has_read() || self.strangers.brought_nobody(core) {
                 self.strangers.join_one(core, &records, now);
             }
             return;
         }
+
         let unknown = unknown_peers(core, records.iter());
         if unknown.is_empty() {
             self.settle.look_up(core, now);
@@ -106,16 +109,19 @@ impl Bubble {
                 return self.timer.again(core, now, settings.base_interval(), settings.max_jitter());
             }
         }
+
         if !self.timer.is_due(core, now) {
             return;
         }
         self.timer.again(core, now, settings.base_interval(), settings.max_jitter());
+
         let records = worth_joining(core, now);
         if few {
             // The lookup may have shown that the swarm is large.
             if !self.needs_more(core, now) {
                 return;
             }
+
             self.left_out = 0;
             let unknown = unknown_peers(core, records.iter());
             if !unknown.is_empty() {
@@ -125,6 +131,7 @@ impl Bubble {
             join(core, unknown, settings.max_join_peers(), JoinReason::Bubble);
             return;
         }
+
         self.strangers.forget_old(now);
         // A newcomer finds this swarm by itself.
         let with_peers: Vec<_> = records.iter().filter(|record| !record.peers.is_empty()).cloned().collect();

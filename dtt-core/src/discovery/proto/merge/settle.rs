@@ -36,7 +36,8 @@ impl Settle {
             self.began = Some(now.mono);
             self.begin(core, now);
             // The early checks come instead of the one that reads the slot later.
-            (self.looked_up, self.follow_joining) = (is_early, true);
+            self.looked_up = is_early;
+            self.follow_joining = true;
             self.early = if is_early { EARLY_READS } else { 0 };
             if is_early {
                 self.next = Some(now.mono + timers::EARLY_LOOKUP_DELAY + core.jitter(timers::EARLY_LOOKUP_DELAY));
@@ -75,10 +76,11 @@ impl Settle {
     }
 
     /// Whether a check is due. If one is, the next one is planned.
-    pub(super) fn is_due(&mut self, core: &mut Core, now: Now) -> bool {
+    pub(super) fn take_due(&mut self, core: &mut Core, now: Now) -> bool {
         if self.next.is_none_or(|at| at > now.mono) {
             return false;
         }
+
         if self.early > 0 && self.reads.is_none() {
             self.early -= 1;
             let is_first = self.early + 1 == EARLY_READS;
@@ -88,17 +90,23 @@ impl Settle {
                 self.reads = Some(slot);
             }
         }
+
         self.has_read = self.reads.take_if(|slot| !core.slots.is_looking(*slot)).is_some();
         if self.reads.is_some() {
             self.next = Some(now.mono + timers::EARLY_LOOKUP_POLL_INTERVAL);
             return false;
         }
+
         if self.early > 0 {
             self.next = Some(now.mono + timers::EARLY_LOOKUP_DELAY * 2 + core.jitter(timers::EARLY_LOOKUP_DELAY * 2));
             return true;
         }
         self.checks -= 1;
-        self.next = (self.checks > 0).then(|| now.mono + timers::SETTLE_INTERVAL + core.jitter(timers::SETTLE_JITTER));
+        self.next = if self.checks > 0 {
+            Some(now.mono + timers::SETTLE_INTERVAL + core.jitter(timers::SETTLE_JITTER))
+        } else {
+            None
+        };
         true
     }
 
