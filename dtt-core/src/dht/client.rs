@@ -165,7 +165,9 @@ impl Dht {
         if state.doubted.is_none_or(|at| at.elapsed() >= timers::TABLE_RESET_INTERVAL) {
             state.doubted = Some(Instant::now());
             tracing::debug!(target: "dtt::dht", "the DHT nodes are doubted");
-            self.shared.clients.iter().for_each(|client| client.with(|kad, _| kad.doubt()));
+            for client in &self.shared.clients {
+                client.with(|kad, _| kad.doubt());
+            }
         }
     }
 
@@ -268,21 +270,23 @@ impl Shared {
             }
             return Ok(());
         }
-        let failed = |error: std::io::Error| Error::not_started("the DHT socket", &error);
+
         let mut entries = BootstrapNodes::of(self.config.bootstrap().as_deref().unwrap_or_default());
         if self.config.server_mode() {
             let (address, _) = self.server.get_or_try_init(|| serve(self.config.clone())).await?;
             entries.known.push(*address);
         }
         entries.ready(self.clients[0].with(|kad, _| kad.knows_others())).await?;
+
         self.close();
         self.state().opened = Some(Instant::now());
         let port = if self.config.server_mode() { Some(0) } else { self.config.port() };
         let socket = bind(self.config.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED), port).await;
         let socket = socket.map_err(|error| bind_error(&self.config, &error))?;
-        self.run(0, socket).map_err(failed)?;
+        self.run(0, socket).map_err(|error| Error::not_started("the DHT socket", &error))?;
         self.enter(&entries.known);
         tracing::debug!(target: "dtt::dht", entries = entries.known.len(), "DHT client open");
+
         let this = Arc::downgrade(&self);
         task::spawn(async move {
             while entries.more().await
@@ -318,7 +322,9 @@ impl Shared {
 
     fn close(&self) {
         self.state().running = Default::default();
-        self.clients.iter().for_each(|client| client.stop());
+        for client in &self.clients {
+            client.stop();
+        }
     }
 
     /// Sets the bootstrap nodes. The IPv6 client opens once there is an IPv6 node.

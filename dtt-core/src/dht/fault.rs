@@ -21,7 +21,10 @@ pub(crate) enum DhtFault {
 impl DhtFault {
     pub(crate) fn of(outcomes: &[Outcome]) -> Option<Self> {
         let count = |is: Outcome| outcomes.iter().filter(|outcome| **outcome == is).count();
-        let (asked, answered, fell_silent) = (outcomes.len(), count(Outcome::Answered), count(Outcome::FellSilent));
+        let asked = outcomes.len();
+        let answered = count(Outcome::Answered);
+        let fell_silent = count(Outcome::FellSilent);
+
         if outcomes.iter().rev().take_while(|outcome| **outcome != Outcome::Answered).count() >= MIN_SAMPLES {
             Some(Self::Unreachable)
         } else if asked < MIN_SAMPLES {

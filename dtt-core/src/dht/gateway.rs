@@ -52,12 +52,14 @@ pub(crate) fn fault() -> Option<String> {
 
 /// The body of the response to a GET.
 pub async fn get(dht: &Dht, key: [u8; 32], salt: Vec<u8>) -> Result<Vec<u8>> {
-    let (mut lookup, mut items) = (Lookup::new(dht, place(key, salt)?, Urgency::Lonely, Effort::Full), Vec::new());
+    let mut lookup = Lookup::new(dht, place(key, salt)?, Urgency::Lonely, Effort::Full);
+    let mut items = Vec::new();
     while let Some(item) = lookup.next().await.map(signed) {
         if items.len() < MAX_ITEMS && !items.contains(&item) {
             items.push(item);
         }
     }
+
     // Only a lookup that has come to its end shows that a slot is empty.
     match (lookup.timed_out, lookup.end()) {
         _ if !items.is_empty() => Ok(encode(&items)),
@@ -94,9 +96,12 @@ impl Dht {
     }
 
     pub(super) async fn store_by_gateway(&self, item: Item, salt: Vec<u8>, cas: Option<i64>) -> Result<()> {
-        let (place, body) = (Place { key: item.key, salt }, encode(&[signed(item)]));
+        let place = Place { key: item.key, salt };
+        let body = encode(&[signed(item)]);
         let stored = self.request(&place, cas, Some(body), self.config.put_timeout()).await;
-        stored.map(|_| self.shared.counters.stored.add(1)).map_err(|reason| Error::Dht { operation: "store", reason })
+        stored.map_err(|reason| Error::Dht { operation: "store", reason })?;
+        self.shared.counters.stored.add(1);
+        Ok(())
     }
 
     async fn request(
@@ -109,6 +114,7 @@ impl Dht {
         let last = if body.is_some() { &LAST_STORE } else { &LAST_LOOKUP };
         let cas = cas.map(|cas| format!("&cas={cas}")).unwrap_or_default();
         let path = format!("/v1/items/{}?salt={}{cas}", HEXLOWER.encode(&place.key), HEXLOWER.encode(&place.salt));
+
         let result = match URL.get() {
             // The gateway itself may take the whole limit.
             Some(url) => timeout(limit.saturating_mul(2), platform::http(url.clone() + &path, body))
@@ -126,8 +132,12 @@ impl Dht {
                     .into())
             }
         };
+
         *last.lock().unpoisoned() = Some(result.as_ref().map(drop).map_err(String::clone));
-        result.inspect(|_| self.shared.counters.success())
+        if result.is_ok() {
+            self.shared.counters.success();
+        }
+        result
     }
 }
 

@@ -46,7 +46,9 @@ impl Dht {
         let salt = salt.unwrap_or_default();
         let place = Place { key: pub_key.to_bytes(), salt: salt.clone() };
         self.open("dht lookup", self.config.get_timeout()).await?;
-        let (mut lookup, mut items) = (Lookup::new(self, place, Urgency::Rest, Effort::Full), Vec::new());
+
+        let mut lookup = Lookup::new(self, place, Urgency::Rest, Effort::Full);
+        let mut items = Vec::new();
         while let Some(item) = lookup.next().await {
             if more_recent_than.is_none_or(|seq| item.seq > seq) {
                 let Item { key, seq, value, signature } = item;
@@ -57,6 +59,7 @@ impl Dht {
                 }
             }
         }
+
         if lookup.end() {
             Ok(items)
         } else {
@@ -126,6 +129,7 @@ impl Dht {
         if !HAS_UDP {
             return stream::once(self.clone().lookup_by_gateway(place)).flat_map(stream::iter).boxed();
         }
+
         stream::unfold(Some(Lookup::new(self, place, urgency, effort)), move |lookup| async move {
             let mut lookup = lookup?;
             // Otherwise the lookups of many topics saturate a slow machine, and starve the connection that would end their retries.
@@ -154,11 +158,13 @@ impl Dht {
         if size > MAX_SEALED_BYTES {
             return Err(crate::base::error::RecordError::TooLong { size, limit: MAX_SEALED_BYTES }.into());
         }
+
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::base::task::simulated() {
             host.dht_put(*item.key(), item.value().into(), item.seq()).await;
             return Ok(());
         }
+
         let counters = &self.shared.counters;
         counters.stores.add(1);
         let salt = item.salt().unwrap_or_default().to_vec();
@@ -166,11 +172,13 @@ impl Dht {
         if !HAS_UDP {
             return self.store_by_gateway(item, salt, cas).await;
         }
+
         let limit = self.config.put_timeout();
         let late = |_| Error::Timeout { what: "dht store", after: limit };
         self.open("dht store", limit).await?;
         let mut jobs =
             Jobs::begin(&self.shared.clients, |kad, now| kad.store(item.clone(), salt.clone(), cas, urgency, now));
+
         // The timeout starts when the store leaves the queue.
         let mut next = jobs.next().await;
         let mut deadline = Instant::now() + limit;
@@ -245,6 +253,7 @@ impl Lookup {
                 tracing::debug!(target: "dtt::dht", %error, "the lookup could not begin");
                 return None;
             }
+
             self.dht.shared.counters.lookups.add(1);
             let mut jobs = Jobs::begin(&self.dht.shared.clients, |kad, now| {
                 kad.read(self.place.clone(), self.urgency, self.effort, now)
@@ -253,6 +262,7 @@ impl Lookup {
             jobs.next().await;
             self.running = Some((jobs, Instant::now() + limit));
         }
+
         let (jobs, deadline) = self.running.as_mut()?;
         loop {
             match timeout_at(*deadline, jobs.next()).await {
@@ -277,10 +287,12 @@ impl Lookup {
     /// Whether any node answered. A lookup that was cut off without a value counts as answered: nodes without a value
     /// may have answered it. If this process stalled meanwhile, it does not.
     pub(super) fn end(self) -> bool {
-        let (counters, answered) = (&self.dht.shared.counters, self.answers > 0);
+        let counters = &self.dht.shared.counters;
+        let answered = self.answers > 0;
         if self.timed_out && !answered {
             return self.running.is_some_and(|(_, deadline)| deadline.elapsed() < Duration::from_secs(1));
         }
+
         if answered {
             counters.answered.add(1);
             counters.success();

@@ -31,11 +31,18 @@ pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, Server)> {
         let config = own_config;
         let mut builder = mainline::Dht::builder();
         builder.server_mode().request_timeout(config.request_timeout());
-        config.bootstrap().iter().for_each(|names| _ = builder.bootstrap(names));
-        config.port().into_iter().for_each(|port| _ = builder.port(port));
-        config.bind_address().into_iter().for_each(|address| _ = builder.bind_address(address));
+        if let Some(names) = config.bootstrap() {
+            builder.bootstrap(names);
+        }
+        if let Some(port) = config.port() {
+            builder.port(port);
+        }
+        if let Some(address) = config.bind_address() {
+            builder.bind_address(address);
+        }
         start(&builder)
     });
+
     let started = started.await.map_err(|_| Error::Internal("starting the DHT node panicked".into()))?;
     let node = started.map_err(|error| bind_error(&config, &error))?.as_async();
     let address = node.info().await.local_addr();

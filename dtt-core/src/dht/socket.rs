@@ -152,7 +152,9 @@ impl Client {
         let mut inner = self.inner();
         inner.socket = None;
         let jobs = std::mem::take(&mut inner.jobs);
-        jobs.into_keys().for_each(|number| inner.kad.cancel(number, self.start.elapsed()));
+        for number in jobs.into_keys() {
+            inner.kad.cancel(number, self.start.elapsed());
+        }
         while inner.kad.next_output().is_some() {}
     }
 }
@@ -185,6 +187,7 @@ impl Inner {
                     (*number, true)
                 }
             };
+
             let sender = if is_last { self.jobs.remove(&number) } else { self.jobs.get(&number).cloned() };
             if let Some(sender) = sender {
                 // The receiver may be gone.

@@ -36,11 +36,13 @@ pub(super) struct RoundTrips {
 impl RoundTrips {
     pub(super) fn add(&mut self, took: Duration) {
         if self.mean.is_zero() {
-            (self.mean, self.deviation) = (took, took / 2);
+            self.mean = took;
+            self.deviation = took / 2;
         } else {
             self.deviation = (self.deviation * 3 + self.mean.abs_diff(took)) / 4;
             self.mean = (self.mean * 7 + took) / 8;
         }
+
         self.last.push_front(took);
         self.last.truncate(SAMPLES);
         let mut sorted = Vec::from(self.last.clone());

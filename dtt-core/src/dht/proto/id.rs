@@ -20,7 +20,9 @@ impl Id {
     pub fn of_address(ip: IpAddr, rng: &mut impl Rng) -> Self {
         let mut id: [u8; 20] = rng.random();
         let prefix = prefix(ip, id[19]);
-        (id[0], id[1], id[2]) = (prefix[0], prefix[1], prefix[2] & 0xf8 | id[2] & 7);
+        id[0] = prefix[0];
+        id[1] = prefix[1];
+        id[2] = prefix[2] & 0xf8 | id[2] & 7;
         Self(id)
     }
 

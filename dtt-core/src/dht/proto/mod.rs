@@ -300,7 +300,10 @@ impl Kad {
                 (None, Some(put)) => put.next(),
                 (None, None) => return,
             };
-            let (is_put, urgency, share) = (job.search.is_none(), job.urgency, job.share());
+            let is_put = job.search.is_none();
+            let urgency = job.urgency;
+            let share = job.share();
+
             match next {
                 Next::Ask(to, method) => match self.spend(to, method, share, now) {
                     Verdict::Now => self.ask(number, to, method, now),
@@ -317,11 +320,12 @@ impl Kad {
                     }
                 }
                 Next::End => {
-                    let outcome = job.put.take().map(|put| put.outcome());
-                    self.outputs.extend(outcome.map(|outcome| match outcome {
-                        Ok(nodes) => Output::Stored(number, nodes),
-                        Err(refusal) => Output::NotStored(number, refusal),
-                    }));
+                    if let Some(put) = job.put.take() {
+                        self.outputs.push_back(match put.outcome() {
+                            Ok(nodes) => Output::Stored(number, nodes),
+                            Err(refusal) => Output::NotStored(number, refusal),
+                        });
+                    }
                     return self.remove(number);
                 }
             }
@@ -353,6 +357,7 @@ impl Kad {
             self.walk(number, now);
             return true;
         }
+
         let spared = search.take_rate_limited();
         if !spared.is_empty() && search.has_answers() {
             let share = job.share();
@@ -367,6 +372,7 @@ impl Kad {
             self.walk(number, now);
             return false;
         }
+
         if search.take_last_resort() {
             // If any node responds, the network works, and suspects can be skipped. In a small DHT, every search would
             // otherwise wait for departed nodes.
@@ -376,16 +382,20 @@ impl Kad {
             }
             return true;
         }
+
         let (storers, near) = search.storers();
         let answers = search.answers();
-        if search.walks {
-            search.depth().into_iter().for_each(|depth| self.table.measured(depth));
+        if search.walks
+            && let Some(depth) = search.depth()
+        {
+            self.table.measured(depth);
         }
         // A search that was cut short knows too little for the next one.
         if answers > 0 && search.is_complete() {
             let walked = self.slots.peek(&job.place.target()).filter(|_| !search.walks).map_or(now, |slot| slot.walked);
             self.slots.put(job.place.target(), Slot { storers: storers.clone(), near, walked });
         }
+
         job.search = None;
         match &mut job.put {
             Some(put) => put.begin(storers.iter().filter(|storer| storer.has_token(now)), near),

@@ -249,7 +249,8 @@ fn number(dict: &Dict, name: &str) -> Option<i64> {
 
 /// Whether a packet's nesting is within `MAX_DEPTH`.
 fn is_flat(packet: &[u8]) -> bool {
-    let (mut depth, mut at) = (0usize, 0);
+    let mut depth = 0usize;
+    let mut at = 0;
     while let Some(byte) = packet.get(at) {
         at += 1;
         match byte {

@@ -18,7 +18,8 @@ pub(crate) struct Ping {
 
 impl Ping {
     pub(crate) fn new(rng: &mut impl Rng) -> Self {
-        let (id, transaction) = (Id(rng.random()), rng.random());
+        let id = Id(rng.random());
+        let transaction = rng.random();
         Self { packet: ask(&Query::FindNode, &id, &id, transaction), transaction }
     }
 

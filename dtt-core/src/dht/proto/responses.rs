@@ -20,6 +20,7 @@ impl Kad {
             return;
         }
         let Some(request) = self.requests.remove(&answer.transaction) else { return };
+
         // Otherwise nodes that answer ever later could stretch the timeout without end.
         self.round_trips.add(now.saturating_sub(request.at).min(self.query_timeout * MAX_TIMEOUTS));
         if let Some(seen) = answer.seen_from {
@@ -29,6 +30,7 @@ impl Kad {
                 self.id = Id::of_address(seen.ip(), &mut self.rng);
             }
         }
+
         match (&answer.content, request.method) {
             // The table is for nodes that keep items.
             (Some(Ok(_)), Method::FindNode) => self.table.note(Outcome::Answered, now),
@@ -37,6 +39,7 @@ impl Kad {
             (_, Method::Get) => self.table.distrust(from, now),
             _ => {}
         }
+
         match (answer.content, request.method) {
             (Some(Ok(reply)), Method::Get) => self.found(request.job, from, reply, now),
             (Some(Ok(reply)), method) => {
@@ -45,6 +48,7 @@ impl Kad {
             }
             (content, method) => self.set(request.job, &from, method, State::Failed(content.and_then(Result::err))),
         }
+
         self.advance(request.job, now);
         self.begin_next(now);
     }
@@ -91,20 +95,26 @@ impl Kad {
         while let Some(Reverse((_, transaction))) = self.limits.peek().copied().filter(|Reverse((at, _))| *at <= now) {
             self.limits.pop();
             let Some(request) = self.requests.get_mut(&transaction) else { continue };
+
             // Answers to other queries may have shown meanwhile that the link is slow.
             let silent = request.at + self.round_trips.query_timeout(self.query_timeout);
             if request.limits == 1 && silent > now {
                 self.limits.push(Reverse((silent, transaction)));
                 continue;
             }
+
             request.limits += 1;
-            let (number, to, method, limits) = (request.job, request.to, request.method, request.limits);
+            let number = request.job;
+            let to = request.to;
+            let method = request.method;
+            let limits = request.limits;
             if limits > 2 {
                 self.requests.remove(&transaction);
                 continue;
             }
             let next = if limits == 1 { silent } else { request.at + (silent - request.at) * MAX_TIMEOUTS };
             self.limits.push(Reverse((next, transaction)));
+
             if limits == 2 && method == Method::Get {
                 self.table.fell_silent(to, now);
             }
@@ -112,10 +122,15 @@ impl Kad {
             self.set(number, &to, method, state);
             self.advance(number, now);
         }
+
         let free: Vec<_> = self.rate_limited.extract_if(.., |_, until| *until <= now).collect();
-        free.into_iter().for_each(|(number, _)| self.advance(number, now));
+        for (number, _) in free {
+            self.advance(number, now);
+        }
         let held_up = std::mem::take(&mut self.held_up);
-        held_up.into_iter().for_each(|(_, number)| self.advance(number, now));
+        for (_, number) in held_up {
+            self.advance(number, now);
+        }
         self.begin_next(now);
     }
 }

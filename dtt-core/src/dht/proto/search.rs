@@ -195,12 +195,15 @@ impl Search {
         if !self.walks {
             return None;
         }
+
         let near: Vec<_> = self.candidates.iter().filter(|one| one.is_next_to(self.plausible)).take(NEAREST).collect();
         let count = |state| near.iter().filter(|candidate| candidate.state == state).count();
-        let (hoped, givers) = (count(State::Asked), near.iter().filter(|candidate| candidate.gave).count());
+        let hoped = count(State::Asked);
+        let givers = near.iter().filter(|candidate| candidate.gave).count();
         if givers + hoped >= READ_QUORUM {
             return Some(if hoped > 0 { Next::Wait } else { Next::End });
         }
+
         let others: Vec<_> = near.iter().filter(|candidate| candidate.state == State::NotQueried).collect();
         (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].storer.address, Method::Get))
     }
@@ -211,7 +214,9 @@ impl Search {
         let counts = |one: &&Candidate| one.is_alive() && !one.is_suspect(self.plausible);
         let near: Vec<_> = self.candidates.iter().filter(counts).take(NEAREST).collect();
         let count = |state| near.iter().filter(|candidate| candidate.state == state).count();
-        let (answered, hoped) = (count(State::Answered), count(State::Asked));
+        let answered = count(State::Answered);
+        let hoped = count(State::Asked);
+
         let heard: Vec<_> = near.iter().filter(|candidate| candidate.state == State::NotQueried).collect();
         match heard.len() {
             _ if answered >= QUICK_READ_QUORUM => Some(Next::End),
@@ -230,12 +235,16 @@ impl Search {
         if let Some(guide) = guides.iter().find(|guide| guide.state == State::NotQueried) {
             return Next::Ask(guide.storer.address, Method::Get);
         }
+
         let mut waits = guides.iter().any(|guide| guide.state == State::Asked);
-        let (mut near, mut crowd, mut crowd_asked) = (0, 0, 0);
+        let mut near = 0;
+        let mut crowd = 0;
+        let mut crowd_asked = 0;
         for candidate in &self.candidates {
             if near >= wanted {
                 break;
             }
+
             let is_suspect = candidate.is_suspect(self.plausible);
             match candidate.state {
                 State::NotQueried if has_enough || is_suspect && crowd_asked >= MAX_SUSPECTS_QUERIED => continue,
@@ -251,11 +260,14 @@ impl Search {
             crowd += usize::from(is_suspect);
             near += usize::from(!is_suspect || crowd <= MAX_SUSPECTS_COUNTED);
         }
+
         let enough = if self.walks { wanted } else { CACHED_QUORUM };
-        match (waits, near < enough) {
-            (true, _) => Next::Wait,
-            (false, true) => self.next_at_dead_end(has_enough),
-            (false, false) => Next::End,
+        if waits {
+            Next::Wait
+        } else if near < enough {
+            self.next_at_dead_end(has_enough)
+        } else {
+            Next::End
         }
     }
 
@@ -364,7 +376,9 @@ impl Search {
 
     /// The nodes that may keep the item, the nearest ones first, and how many of them are those nearest to the target.
     pub(super) fn storers(&self) -> (Vec<StoringNode>, usize) {
-        let (mut near, mut crowd, mut next_to_it) = (0, 0, 0);
+        let mut near = 0;
+        let mut crowd = 0;
+        let mut next_to_it = 0;
         let mut storers = Vec::new();
         for candidate in self.candidates.iter().filter(|candidate| candidate.may_keep()) {
             let is_suspect = candidate.is_suspect(self.plausible);

@@ -58,7 +58,8 @@ pub(super) struct Table {
 
 impl Default for Table {
     fn default() -> Self {
-        let (silent, reserve) = (LruCache::sparse(MAX_SILENT), LruCache::sparse(MAX_RESERVE));
+        let silent = LruCache::sparse(MAX_SILENT);
+        let reserve = LruCache::sparse(MAX_RESERVE);
         Self { nodes: HashMap::new(), silent, reserve, depths: VecDeque::new(), outcomes: VecDeque::new() }
     }
 }
@@ -67,7 +68,9 @@ impl Table {
     /// Forgets everything but the reserve, and adds these nodes to it.
     pub(super) fn doubt(&mut self, others: impl Iterator<Item = SocketAddr>) {
         self.reserve = std::mem::take(self).reserve;
-        others.for_each(|address| _ = self.reserve.put(address, ()));
+        for address in others {
+            self.reserve.put(address, ());
+        }
     }
 
     pub(super) fn reserve(&self) -> impl Iterator<Item = SocketAddr> {
