@@ -83,7 +83,8 @@ impl Ranges {
 
     /// The set difference.
     pub fn without(&self, others: &Self) -> Self {
-        let (mut left, mut others) = (Vec::new(), others.0.iter().peekable());
+        let mut left = Vec::new();
+        let mut others = others.0.iter().peekable();
         for &(mut first, end) in &self.0 {
             while others.next_if(|(_, other)| *other <= first).is_some() {}
             while let Some(&&(from, to)) = others.peek().filter(|(from, _)| *from < end) {

@@ -3,7 +3,8 @@
 /// The text with `***` in place of each value of `token=`. It works on any text, since errors also quote what is no valid URL.
 pub fn redact_tokens(text: &str) -> String {
     let ends = |c: char| matches!(c, '&' | ',' | '"') || c.is_whitespace();
-    let (mut redacted, mut rest) = (String::new(), text);
+    let mut redacted = String::new();
+    let mut rest = text;
     while let Some((before, value)) = rest.split_once("token=") {
         redacted.extend([before, "token=***"]);
         rest = value.trim_start_matches(|c| !ends(c));

@@ -68,7 +68,8 @@ impl Timeline {
 
     /// Merges the two marks whose span is the smallest for their age.
     fn thin(&mut self) {
-        let (marks, newest) = (&self.0, self.0[self.0.len() - 1].at);
+        let marks = &self.0;
+        let newest = marks[marks.len() - 1].at;
         let span = |first: usize| marks[first + 1].at - marks[first].at + marks[first].span;
         let error = |first: &usize| span(*first).saturating_mul(1024) / (newest - marks[first + 1].at + RESOLUTION);
         if let Some(first) = (0..marks.len() - 1).min_by_key(error) {

@@ -61,15 +61,20 @@ pub(crate) fn http(url: String, body: Option<Vec<u8>>) -> impl Future<Output = R
         };
         // A browser does not tell the reason. `bindings/web/lib/network.ts` finds out what it can, and appends that to this text.
         let response = request.send().await.or(Err("it cannot be reached"))?;
+
         let header = |name| response.headers().get(name).and_then(|it| it.to_str().ok()).unwrap_or_default().to_owned();
-        let (status, kind, caching) = (response.status(), header("content-type"), header("cache-control"));
+        let status = response.status();
+        let kind = header("content-type");
+        let caching = header("cache-control");
         let body = response.bytes().await.or(Err("its response broke off"))?;
+
         if !status.is_success() {
             let text =
                 Some(String::from_utf8_lossy(&body)).filter(|it| kind.starts_with("text/plain") && !it.is_empty());
             let text = text.map(|it| format!(": {}", super::error::shown(&it))).unwrap_or_default();
             return Err(format!("it answers {status}{text}"));
         }
+
         // Many web servers answer any path with a page or with nothing. Release 5's gateway names no type for an empty body.
         if kind == "application/octet-stream" || (kind.is_empty() && caching == "no-store") {
             return Ok(body);
