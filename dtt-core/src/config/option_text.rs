@@ -115,12 +115,14 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
             let problem = format!("{given} is given, key=value with commas or line ends between them is needed");
             return Err(Error::argument("options", problem));
         };
+
         let item = self.item(row, text)?;
         if self.is_file && item.text.is_empty() && item.rest.is_none() {
             self.ends_with_comma = true;
             self.current = Some((row, value));
             return Ok(None);
         }
+
         let is_separate = item.is_quoted || text.starts_with(char::is_whitespace) || self.starts_with_key(text);
         // `log.outbox` without its value would pass for a filter. A plain word such as `light` is more likely one.
         let is_option = row.kind == Kind::Filters
@@ -129,6 +131,7 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         if !is_list(row) && is_separate || is_option {
             return Err(Error::argument(row.key, "key=value is needed after the comma, or quotes around the value"));
         }
+
         self.current = Some((row, format!("{value},{}", item.text)));
         Ok(item.rest)
     }

@@ -206,7 +206,8 @@ macro_rules! switched {
         impl $crate::config::table::Group for $name {
             fn rows() -> Vec<$crate::config::table::Row> {
                 let mut rows = <$settings as $crate::config::table::Group>::rows();
-                let (section, scope) = (rows[0].section, rows[0].scope);
+                let section = rows[0].section;
+                let scope = rows[0].scope;
                 let doc = concat!($($edoc),+);
                 let limits = $crate::config::table::Limits::None;
                 rows.insert(0, $crate::config::table::Row::new::<bool>(section, scope, $key, doc, "true", limits, "0.1.0"));

@@ -22,6 +22,7 @@ fn problem_of(node: &str) -> Option<&'static str> {
     if node.contains(char::is_whitespace) {
         return Some("has white space in it");
     }
+
     if node.starts_with('[') {
         let address = node.parse::<SocketAddrV6>();
         let is_good = address.is_ok_and(|address| address.port() != 0);
@@ -30,6 +31,7 @@ fn problem_of(node: &str) -> Option<&'static str> {
     if node.parse::<Ipv6Addr>().is_ok() {
         return Some("is an IPv6 address without a port: it is written [address]:port");
     }
+
     let Some((host, port)) = node.rsplit_once(':') else { return Some("is not host:port: it has no port") };
     if host.is_empty() {
         return Some("is not host:port: it has no host");
@@ -40,6 +42,7 @@ fn problem_of(node: &str) -> Option<&'static str> {
     if port.starts_with('+') || port.parse::<u16>().unwrap_or(0) == 0 {
         return Some("is not host:port: its port is no number of 1 to 65535");
     }
+
     let is_address = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     if is_address && host.parse::<Ipv4Addr>().is_err() {
         return Some("is not host:port: its host is no IPv4 address");
