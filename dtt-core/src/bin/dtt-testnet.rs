@@ -52,7 +52,10 @@ impl Options {
 }
 
 fn options() -> Result<Options, String> {
-    let (mut nodes, mut port, mut until_killed) = (None, None, false);
+    let mut nodes = None;
+    let mut port = None;
+    let mut until_killed = false;
+
     let mut arguments = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
     while let Some(argument) = arguments.next() {
         match argument.parse() {
