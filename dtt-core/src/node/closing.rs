@@ -109,6 +109,7 @@ impl NodeCloser {
             logs.push(stages.log);
             queues.push(stages.queues);
         }
+
         if is_first {
             let closer = self.clone();
             self.runtime.spawn(async move {
@@ -116,6 +117,7 @@ impl NodeCloser {
                 (closer.shut_down)();
             });
         }
+
         let closer = self.clone();
         let peers = async move {
             let mut stage = closer.stage.subscribe();

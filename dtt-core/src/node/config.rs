@@ -191,7 +191,8 @@ impl NodeConfigBuilder {
     /// The node's secret key, which determines its id. Default: a new one. [`crate::parse::secret_key`] makes one from
     /// bytes.
     pub fn secret_key(mut self, key: SecretKey) -> Self {
-        (self.inner.secret_key, self.inner.has_lasting_key) = (Some(key), true);
+        self.inner.secret_key = Some(key);
+        self.inner.has_lasting_key = true;
         self
     }
 }

@@ -108,7 +108,9 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
     });
     checks.extend([nat(client.outside(), config.forwarded_port()), ipv6(&own, &answers)]);
     checks.push(port_mapping(maps, mapped.ok().flatten()));
-    checks.extend(relays.is_empty().then(|| Check::new("relay", None, "turned off (relays)")));
+    if relays.is_empty() {
+        checks.push(Check::new("relay", None, "turned off (relays)"));
+    }
     checks.extend(relays);
     checks.push(addresses(&own));
     checks.push(clock());
@@ -152,7 +154,8 @@ fn clock() -> Check {
 type Answers = Vec<(SocketAddr, Option<Duration>)>;
 
 async fn ask_router(name: &str) -> Answers {
-    let (mut entries, begin) = (BootstrapNodes::of(&[name.to_owned()]), Instant::now());
+    let mut entries = BootstrapNodes::of(&[name.to_owned()]);
+    let begin = Instant::now();
     let _ = timeout(timers::CHECK_TIMEOUT / 2, entries.more()).await;
     let first = |is_ipv4| entries.known.iter().copied().find(|address| address.is_ipv4() == is_ipv4);
     let ask = async |address| {
@@ -165,13 +168,17 @@ async fn ping(router: SocketAddr) -> Option<Duration> {
     let log = |error: &std::io::Error| tracing::debug!(target: "dtt::dht", %router, %error, "a ping failed");
     let any =
         if router.is_ipv4() { SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)) } else { (Ipv6Addr::UNSPECIFIED, 0).into() };
-    let (socket, mut packet) = (UdpSocket::bind(any).await.inspect_err(log).ok()?, vec![0; MAX_PACKET]);
+    let socket = UdpSocket::bind(any).await.inspect_err(log).ok()?;
+    let mut packet = vec![0; MAX_PACKET];
     socket.connect(router).await.inspect_err(log).ok()?;
-    let (ping, begin) = (Ping::new(&mut rand::rng()), Instant::now());
+
+    let ping = Ping::new(&mut rand::rng());
+    let begin = Instant::now();
     loop {
         socket.send(&ping.packet).await.inspect_err(log).ok()?;
         if let Ok(received) = timeout(timers::PING_RETRY_INTERVAL, socket.recv(&mut packet)).await {
-            return ping.is_answered(&packet[..received.inspect_err(log).ok()?], router).then(|| begin.elapsed());
+            let size = received.inspect_err(log).ok()?;
+            return ping.is_answered(&packet[..size], router).then(|| begin.elapsed());
         }
     }
 }
@@ -249,7 +256,8 @@ fn port_mapping(is_enabled: bool, mapped: Option<SocketAddr>) -> Check {
 }
 
 async fn relay(access: &RelayAccess, endpoint: &Endpoint, relay: Arc<RelayConfig>) -> Check {
-    let (target, begin) = (relay.url.origin().ascii_serialization(), Instant::now());
+    let target = relay.url.origin().ascii_serialization();
+    let begin = Instant::now();
     let by = if access.has_proxy() { " through the proxy" } else { "" };
     let late = Err(Fault::Unreachable("no answer".to_owned()));
     let check = match timeout(timers::CHECK_TIMEOUT, access.probe(endpoint, relay)).await.unwrap_or(late) {

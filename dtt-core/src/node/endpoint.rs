@@ -34,6 +34,7 @@ pub(crate) async fn bind(
     book: Arc<AddressBook>,
 ) -> Result<Endpoint> {
     random::reseed();
+
     let relays = &access.list;
     // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
     // the address that they are bound to is gone. A relay transport does not fail, so it is there even if the map is empty.
@@ -55,6 +56,7 @@ pub(crate) async fn bind(
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);
     }
+
     for address in addresses {
         until_free(*address).await;
     }

@@ -135,12 +135,15 @@ impl Node {
     }
 
     async fn start(config: NodeConfig, key: SecretKey, unix_seconds: UnixSeconds) -> Result<Self> {
-        let (connections, book) = (Connections::default(), Arc::new(AddressBook::new()));
+        let connections = Connections::default();
+        let book = Arc::new(AddressBook::new());
         let access = config.relay_access()?;
         let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
         endpoint.set_relays(access.clone());
         endpoint.set_dial_transport(config.bbr());
-        let (usage, token) = (PeerUsage::default(), CancellationToken::new());
+
+        let usage = PeerUsage::default();
+        let token = CancellationToken::new();
         let duplicate_key = DuplicateKey::new(endpoint.clone(), access, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
         let nat = Nat::new(endpoint.clone(), config.forwarded_port());
@@ -155,6 +158,7 @@ impl Node {
             unix_seconds,
             token.clone(),
         );
+
         let renewal = Arc::new(Renewal {
             config: config.clone(),
             endpoint: endpoint.clone(),
@@ -167,6 +171,7 @@ impl Node {
         *renewal.router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
         #[cfg(feature = "simulation")]
         super::simulated::serve(&gossip, &connections, &token);
+
         let connector = Connector::new(gossip.peers().clone(), connections.clone());
         let dht = Dht::of_node(config.topics().dht_config(), endpoint.mode(), &token);
         let state = match config.state_dir() {
@@ -178,16 +183,19 @@ impl Node {
         };
         if let Some(state) = &state {
             state.recall(&dht).await;
-            let (state, endpoint) = (state.clone(), endpoint.clone());
+            let state = state.clone();
+            let endpoint = endpoint.clone();
             let keep = async move { endpoint.between_suspensions(|| state.clone().keep()).await };
             task::spawn(token.clone().run_until_cancelled_owned(keep));
         }
+
         let follow = close_stranded(gossip.peers().clone(), connections.clone(), endpoint.clone());
         task::spawn(token.clone().run_until_cancelled_owned(follow));
         let lan = config.lan().then(|| Lan::new(endpoint.mode().clone()));
         if let Some(lan) = lan.clone() {
             task::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
+
         let hole_puncher = HolePuncher {
             addresses: addresses.clone(),
             connections: connections.clone(),
@@ -195,12 +203,14 @@ impl Node {
         };
         task::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise(config.port_mapping())));
         task::spawn(token.clone().run_until_cancelled_owned({
-            let (dht, endpoint) = (dht.clone(), endpoint.clone());
+            let dht = dht.clone();
+            let endpoint = endpoint.clone();
             async move {
                 let warm = || dht.warm().map(|()| nat.observe(dht.outside()));
                 endpoint.between_suspensions(warm).await;
             }
         }));
+
         tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
         let inner = Arc::new_cyclic(|node: &Weak<Inner>| Inner {
             closer: Inner::closer(node.clone(), config.close_timeout()),
@@ -225,12 +235,16 @@ impl Node {
             activity: Activity::default(),
             runtime: Spawner::current(),
         });
+
         let node = Arc::downgrade(&inner);
         task::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
-        let (node, steps) = (Arc::downgrade(&inner), inner.gossip.peers().hole_punch_steps());
+        let node = Arc::downgrade(&inner);
+        let steps = inner.gossip.peers().hole_punch_steps();
         task::spawn(token.clone().run_until_cancelled_owned(hole_puncher.run(steps, move || neighbors(node.clone()))));
         task::spawn(activity::follow(Arc::downgrade(&inner), inner.activity.clone(), token.clone()));
-        let (node, endpoint) = (Arc::downgrade(&inner), inner.endpoint.clone());
+
+        let node = Arc::downgrade(&inner);
+        let endpoint = inner.endpoint.clone();
         let maintain = async move { endpoint.between_suspensions(|| maintain(node.clone())).await };
         task::spawn(token.run_until_cancelled_owned(maintain));
         Ok(Self { inner })
@@ -394,7 +408,9 @@ async fn open_endpoint(
 /// The node has another endpoint, perhaps with other ports.
 async fn renewed(node: Weak<Inner>) {
     if let Some(node) = node.upgrade() {
-        node.lan.iter().for_each(Lan::refresh);
+        if let Some(lan) = &node.lan {
+            lan.refresh();
+        }
         node.network_changed().await;
     }
 }

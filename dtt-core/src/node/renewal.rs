@@ -55,7 +55,9 @@ impl Renewal {
 
     /// Monitors the sockets until the endpoint is gone, and logs losses. Calls `renewed` after each rebind.
     pub(super) async fn run<F: Future<Output = ()> + Send>(self: Arc<Self>, renewed: impl Fn() -> F + Send + Sync) {
-        let (mut changes, mut fast_polls, mut lost_for) = (self.endpoint.addresses(), 0, 0);
+        let mut changes = self.endpoint.addresses();
+        let mut fast_polls = 0;
+        let mut lost_for = 0;
         loop {
             let pause = if fast_polls > 0 { timers::SOCKET_FAST_POLL_INTERVAL } else { timers::SOCKET_POLL_INTERVAL };
             fast_polls = match timeout(pause, changes.next()).await {
@@ -64,14 +66,17 @@ impl Renewal {
                 Err(_) => fast_polls.saturating_sub(1),
             };
             self.endpoint.mode().resumed().await;
+
             let lost = sockets::lost(&self.endpoint).await;
             if lost.as_ref().is_some_and(|lost| lost.is_for_good) && self.renew().await {
                 renewed().await;
             }
+
             match lost {
                 // iroh opens them again in most cases, or this has just done it.
                 Some(lost) => {
-                    (fast_polls, lost_for) = (FAST_POLLS, lost_for + 1);
+                    fast_polls = FAST_POLLS;
+                    lost_for += 1;
                     if lost_for == FAST_POLLS {
                         tracing::warn!(target: "dtt::node", "nobody reaches the node: {}", lost.why);
                     }
@@ -143,6 +148,7 @@ impl Renewal {
     pub(super) async fn renew(&self) -> bool {
         let log = |error: &_| tracing::debug!(target: "dtt::node", %error, "cannot rebind the endpoint");
         let Ok(bound) = self.bind_again(&self.endpoint.bound_sockets()).await.inspect_err(log) else { return false };
+
         let (router, endpoint) = {
             let mut router = self.router.lock().unpoisoned();
             match router.take().map(|before| (before, self.endpoint.replace(bound.clone()))) {
@@ -158,6 +164,7 @@ impl Renewal {
                 None => (None, bound),
             }
         };
+
         let is_renewed = router.is_some();
         // A router that is left alone would wait until the node's topics have ended.
         worker::drop_on_worker(router).await;

@@ -22,7 +22,9 @@ pub(crate) fn endpoint(
 ) -> SharedEndpoint {
     let address = host.listen(key.public());
     let dial = move |peer| {
-        let (host, connections, addresses) = (host.clone(), connections.clone(), book.resolve(peer));
+        let host = host.clone();
+        let connections = connections.clone();
+        let addresses = book.resolve(peer);
         async move {
             addresses?.next().await?.ok()?;
             host.connect(peer).await.inspect(|connection| connections.watch(&**connection))
@@ -36,7 +38,8 @@ pub(crate) fn endpoint(
 pub(crate) fn serve(gossip: &Gossip, connections: &Connections, token: &CancellationToken) {
     let Some(host) = task::simulated() else { return };
     let acceptor = Arc::new(Acceptor { peers: gossip.peers().clone(), connections: connections.clone() });
-    let (gossip, token) = (gossip.clone(), token.clone());
+    let gossip = gossip.clone();
+    let token = token.clone();
     task::spawn(async move {
         while let Some(connection) = token.run_until_cancelled(host.accept()).await.flatten() {
             let acceptor = acceptor.clone();

@@ -18,7 +18,6 @@ use crate::{
     dht::Dht,
     node::{closing::is_taken, timers},
     topic::{Topic, TopicSync, WeakTopic},
-    transport::Lan,
 };
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -250,9 +249,12 @@ impl Node {
 
 /// Changes the mode as the calls want it, until the node closes.
 pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: CancellationToken) {
-    let (mut wanted, mut done) = (activity.wanted.subscribe(), 0);
+    let mut wanted = activity.wanted.subscribe();
+    let mut done = 0;
     // Where the node was bound before it was suspended, and when it tries again to bind there.
-    let (mut sockets, mut backoff) = (Vec::new(), None);
+    let mut sockets = Vec::new();
+    let mut backoff = None;
+
     loop {
         tokio::select! {
             biased;
@@ -260,8 +262,11 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
             _ = wanted.wait_for(|wanted| wanted.number > done) => {}
             Some(()) = OptionFuture::from(backoff.map(sleep)) => {}
         }
-        let (Some(node), Wanted { mode, syncs, number, .. }) = (node.upgrade(), *wanted.borrow()) else { return };
-        backoff = match Box::pin(node.enter(if syncs > 0 { Mode::Active } else { mode }, &mut sockets)).await {
+
+        let Some(node) = node.upgrade() else { return };
+        let Wanted { mode, syncs, number, .. } = *wanted.borrow();
+        let mode = if syncs > 0 { Mode::Active } else { mode };
+        backoff = match Box::pin(node.enter(mode, &mut sockets)).await {
             Ok(()) => None,
             Err(error) if backoff.is_none() => {
                 tracing::warn!(target: "dtt::node", %error, "the node stays suspended, and tries again");
@@ -272,6 +277,7 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
                 backoff.map(|backoff| timers::REBIND_BACKOFF.after(backoff))
             }
         };
+
         drop(node);
         done = number;
         activity.done.send_replace(done);
@@ -293,9 +299,11 @@ impl Inner {
 
     async fn want(&self, mode: Mode) {
         let wanted = self.activity.change(|wanted| {
-            (wanted.mode, wanted.number) = (mode, wanted.number + 1);
+            wanted.mode = mode;
+            wanted.number += 1;
             if mode != Mode::Active {
-                (wanted.syncs, wanted.interruptions) = (0, wanted.interruptions + 1);
+                wanted.syncs = 0;
+                wanted.interruptions += 1;
             }
         });
         self.done(wanted.number).await;
@@ -329,7 +337,9 @@ impl Inner {
         // A topic that is being opened has to be in the list first, or a suspension would miss its log.
         let topics = self.topics.lock().await;
         self.endpoint.mode().set_paused(paused);
-        self.lan.iter().for_each(Lan::refresh);
+        if let Some(lan) = &self.lan {
+            lan.refresh();
+        }
         drop(topics);
         if paused {
             self.close_dht_sockets().await;
@@ -349,8 +359,10 @@ impl Inner {
         self.set_paused(true).await;
         self.endpoint.mode().set_suspended(true);
         let topics = self.open_topics().await;
+
         let close_sockets = async {
-            let (sockets, begin) = (self.renewal.suspend().await, Instant::now());
+            let sockets = self.renewal.suspend().await;
+            let begin = Instant::now();
             // The tasks of connections and dials hold the sockets until they have noticed the end.
             let is_bound = || self.given.get().is_none() && sockets.iter().copied().any(is_taken);
             while begin.elapsed() < timers::SUSPEND_TIMEOUT && (!topics.iter().all(Topic::is_at_rest) || is_bound()) {
@@ -360,15 +372,18 @@ impl Inner {
             self.close_dht_sockets().await;
             sockets
         };
+
         // The locks do not wait for the sockets: the system may suspend the process first.
         let unlock = async {
             join_all(topics.iter().map(|topic| topic.set_log_suspended(true))).await;
-            if let Some(state) = self.state.clone() {
+            if let Some(state) = &self.state {
+                let to_save = state.clone();
                 // A task of its own, since it panics if the system has no thread left for the disk.
-                let _ = task::spawn(async move { state.save().await }).await;
-                self.state.iter().for_each(|state| state.close());
+                let _ = task::spawn(async move { to_save.save().await }).await;
+                state.close();
             }
         };
+
         let (sockets, ()) = tokio::join!(close_sockets, unlock);
         tracing::info!(target: "dtt::node", "node suspended");
         sockets

@@ -74,7 +74,8 @@ impl Node {
         secret: impl AsRef<[u8]>,
         mut options: JoinOptions,
     ) -> Result<Topic> {
-        let (name, config) = (name.into(), self.topic_config(&options)?);
+        let name = name.into();
+        let config = self.topic_config(&options)?;
         let has_accents = |text: &[u8]| !text.is_ascii() && str::from_utf8(text).is_ok();
         options.has_accents = has_accents(&name) || has_accents(secret.as_ref());
         if config.protocol() == Protocol::V1 {
@@ -139,9 +140,17 @@ impl Node {
                 opened => break opened?,
             }
         };
-        options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
-        options.status.map(|status| topic.set_status(status)).transpose()?;
-        options.handler.map(|handler| topic.serve(handler)).transpose()?;
+
+        if let Some(nick) = options.nick {
+            topic.set_nick(nick)?;
+        }
+        if let Some(status) = options.status {
+            topic.set_status(status)?;
+        }
+        if let Some(handler) = options.handler {
+            topic.serve(handler)?;
+        }
+
         let nodes: Vec<_> =
             ticket.into_iter().flat_map(Ticket::nodes).filter(|node| node.id != self.id()).cloned().collect();
         if !nodes.is_empty() {
@@ -170,10 +179,14 @@ impl Node {
         access_sources.folders.extend(inner.config.state_dir().clone());
         // A rotation of the application may block the topic that closes. Its log is awaited without a limit when it is opened.
         let _ = timeout(inner.config.close_timeout(), inner.closer.topic_closed(keys.topic_id())).await;
+
         // Held while the topic opens, so that two calls for one topic open it once.
         let mut topics = inner.topics.lock().await;
-        topics.values_mut().for_each(|list| list.retain(|topic| topic.upgrade_for_sync().is_some()));
+        for list in topics.values_mut() {
+            list.retain(|topic| topic.upgrade_for_sync().is_some());
+        }
         topics.retain(|_, list| !list.is_empty());
+
         let list = topics.entry(*keys.topic_id()).or_default();
         let mut open = list.iter().filter_map(WeakTopic::upgrade).filter(|topic| !topic.is_closing()).peekable();
         let is_open = open.peek().is_some();
@@ -192,6 +205,7 @@ impl Node {
                 return Err(Error::argument("rotation", problem));
             }
         }
+
         let topic_id = *keys.topic_id();
         let dht = Dht::of_node(config.dht_config(), inner.endpoint.mode(), &inner.token);
         let known_peers = match &inner.state {
@@ -218,11 +232,13 @@ impl Node {
             found: inner.found.clone(),
             has_accents: options.has_accents,
         };
+
         let parts = inner.span.in_scope(|| Parts::new(context, inner.token.child_token()))?;
         let (closer, progress) = Closer::new(&parts);
         if !inner.closer.add(closer.clone()) {
             return Err(Error::Closed("the node"));
         }
+
         let earlier_session = inner.sessions.lock().unpoisoned().get(&topic_id).copied();
         let services = NodeServices {
             gossip: inner.gossip.clone(),
@@ -236,10 +252,13 @@ impl Node {
         if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }
+
         let list = topics.entry(topic_id).or_default();
         list.retain(|earlier| earlier.upgrade().is_some());
         list.push(topic.downgrade());
-        topic.session().and_then(|session| inner.sessions.lock().unpoisoned().put(topic_id, session));
+        if let Some(session) = topic.session() {
+            inner.sessions.lock().unpoisoned().put(topic_id, session);
+        }
         Ok(topic)
     }
 
