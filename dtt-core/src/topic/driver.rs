@@ -60,16 +60,19 @@ impl Driver {
     /// copies of what an async function takes.
     pub(crate) async fn run(mut self: Box<Self>) {
         let Parts { discovery, subscribers, token, .. } = self.parts.clone();
-        let (mut paused, duplicate_key) = (discovery.context.mode.watch_paused(), discovery.context.duplicate_key());
+        let mut paused = discovery.context.mode.watch_paused();
+        let duplicate_key = discovery.context.duplicate_key();
         let mut key_in_use = OptionFuture::from(duplicate_key.map(|duplicate_key| duplicate_key.met().boxed()));
         if discovery.context.mode.is_paused() {
             self.apply_mode(true)
         } else {
             self.discovery.follow_known_peers()
         }
+
         loop {
             // Messages in a long response are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
             consume_budget().await;
+
             for event in self.inbound.take_search_events() {
                 match event {
                     SearchEvent::Began => self.discovery.search_began(),
@@ -83,6 +86,7 @@ impl Driver {
             if let Some(findings) = self.discovery.take_findings() {
                 self.inbound.set_findings(findings);
             }
+
             let is_ready = self.inbound.is_ready();
             tokio::select! {
                 _ = token.cancelled() => return,
@@ -94,7 +98,9 @@ impl Driver {
                 () = self.discovery.step() => {}
                 Some(neighbors) = &mut self.resync => {
                     self.resync = None.into();
-                    neighbors.into_iter().for_each(|neighbors| self.set_neighbors(neighbors));
+                    if let Some(neighbors) = neighbors {
+                        self.set_neighbors(neighbors);
+                    }
                 }
                 Some(()) = &mut key_in_use => {
                     key_in_use = duplicate_key.map(|duplicate_key| duplicate_key.met_again().boxed()).into();
@@ -121,10 +127,13 @@ impl Driver {
 
     /// Takes what the gossip layer has, hands it to the subscribers, and then passes it to the tracker.
     async fn gossip_events(&mut self, first: api::Event) {
-        let (mut batch, mut messages) = (Vec::with_capacity(16), Vec::new());
+        let mut batch = Vec::with_capacity(16);
+        let mut messages = Vec::new();
         let waiting = std::iter::from_fn(|| self.events.next().now_or_never().flatten());
         let events: Vec<_> = std::iter::once(first).chain(waiting).take(self.batch.max(1)).collect();
-        events.into_iter().for_each(|event| self.take_event(event, &mut batch, &mut messages));
+        for event in events {
+            self.take_event(event, &mut batch, &mut messages);
+        }
         self.deliver(batch, messages).await;
     }
 
@@ -236,8 +245,13 @@ impl Driver {
         let known = self.parts.membership.neighbors();
         let up: Vec<_> = present.difference(&known).copied().collect();
         let down: Vec<_> = known.difference(&present).copied().collect();
-        up.iter().for_each(|peer| self.neighbor_changing(peer, true));
-        down.iter().for_each(|peer| self.neighbor_changing(peer, false));
+        for peer in &up {
+            self.neighbor_changing(peer, true);
+        }
+        for peer in &down {
+            self.neighbor_changing(peer, false);
+        }
+
         let events = up.iter().copied().map(Event::NeighborUp).chain(down.iter().copied().map(Event::NeighborDown));
         self.publish(&events.collect::<Vec<_>>());
     }

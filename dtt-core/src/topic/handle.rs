@@ -111,8 +111,8 @@ impl Topic {
     ///
     /// Each join may make the peer drop a random neighbor of its own, so do not repeat it in a loop.
     pub async fn join_peers<P: Into<EndpointAddr>>(&self, peers: impl IntoIterator<Item = P>) -> Result<()> {
-        let (peers, limit) =
-            (peers.into_iter().map(Into::into).collect(), self.context().config.timeouts().join_peer_timeout());
+        let peers = peers.into_iter().map(Into::into).collect();
+        let limit = self.context().config.timeouts().join_peer_timeout();
         let Parts { discovery, token, span, .. } = &self.inner.parts;
         in_time("join_peers", limit, discovery.join_peers(peers, token)).instrument(span.clone()).await
     }
@@ -252,6 +252,7 @@ impl Topic {
             Some(name) => ticket.with_name(name)?,
             None => ticket,
         };
+
         let Some(book) = self.context().addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
         let is_full_member = |neighbor: &EndpointId| !self.inner.parts.membership.kind_of(neighbor).is_leaf();
         let mut neighbors: Vec<_> = self
@@ -266,6 +267,7 @@ impl Topic {
             AddressHints::Off => own.addrs.clear(),
             AddressHints::Auto | AddressHints::All => {}
         }
+
         // A ticket keeps the first addresses of each node, whatever they are worth.
         own.addrs = address_ranking::own(own.addrs).into_iter().take(Ticket::MAX_ADDRESSES).collect();
         for neighbor in &mut neighbors {

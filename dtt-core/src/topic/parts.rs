@@ -29,8 +29,10 @@ impl Parts {
         context.config.validate()?;
         // A ticket, a topic id and the API of distributed-topic-tracker decide the version, whatever the option says.
         context.config = context.config.speaking(context.keys.protocol());
+
         let id = data_encoding::HEXLOWER.encode(&context.topic_id().hash()[..5]);
-        let (membership, counters) = (Arc::new(Membership::default()), Arc::new(TopicCounters::new()));
+        let membership = Arc::new(Membership::default());
+        let counters = Arc::new(TopicCounters::new());
         Ok(Self {
             subscribers: Subscribers::new(
                 context.config.event_capacity(),

@@ -48,12 +48,17 @@ impl Version for TopicKeys {
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
     let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources } = node;
-    let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
-    let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
+    let topic = *keys.topic_id();
+    let config = &discovery.context.config;
+    let key = &discovery.context.signing_key;
+    let policy = config.address_hints();
+    let max_message_size = gossip.max_message_size();
+
     let (admission, waiting) = Admission::new();
     let managed =
         |owner| AccessState::new(&keys, owner, has_lasting_key.then_some(key), config, access_sources, admission);
     let state = keys.root().owner().map(managed).transpose()?;
+
     let log = Log::open(config.log(), keys.log_key()).await?;
     let cursor_at_join = log.as_ref().map_or(0, |log| log.last());
     let unstarted = CloseGuard::new(log.clone());
@@ -100,10 +105,14 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
             token.clone(),
         )
     });
-    access.iter().for_each(|access| access.register(&mut handlers));
+    if let Some(access) = &access {
+        access.register(&mut handlers);
+    }
+
     let v2_topic = V2Topic { auth, handlers: handlers.into() };
     let subscribed = gossip.subscribe(topic.into(), policy, Some((&v2_topic, delivery.gate.clone())));
-    let ((sender, events), handlers) = (or_close(subscribed, delivery.log.as_ref()).await?, v2_topic.handlers);
+    let (sender, events) = or_close(subscribed, delivery.log.as_ref()).await?;
+    let handlers = v2_topic.handlers;
 
     sender.set_role(match config.delivery().publish_only() {
         false if delivery.log.is_some() => Role::Keeper,
@@ -132,6 +141,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         discovery.context.dht.clone(),
         policy,
     );
+
     // The caller starts the topic without waiting in between, and the topic's task closes the log.
     unstarted.disarm();
     Ok(Stack {

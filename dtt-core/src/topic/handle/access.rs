@@ -198,7 +198,8 @@ impl Topic {
 
     async fn remove_own_key(&self, features: &Features, version: Option<u64>) -> Result<()> {
         self.resumed().await?;
-        let (access, key) = (self.managed()?, features.control.id());
+        let access = self.managed()?;
+        let key = features.control.id();
         let list = access.list()?;
         // After the removal, nobody takes the messages that only this node has.
         if list.owner != key && list.role(key) >= Some(Role::Writer) {

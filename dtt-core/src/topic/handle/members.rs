@@ -58,8 +58,8 @@ impl Topic {
 }
 
 pub(super) fn within(argument: &'static str, size: usize, limit: usize) -> Result<()> {
-    match size <= limit {
-        true => Ok(()),
-        false => Err(Error::argument(argument, format!("{size} bytes, at most {limit} are allowed"))),
+    if size > limit {
+        return Err(Error::argument(argument, format!("{size} bytes, at most {limit} are allowed")));
     }
+    Ok(())
 }

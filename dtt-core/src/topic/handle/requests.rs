@@ -63,7 +63,8 @@ impl Topic {
     /// # Ok(()) }
     /// ```
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
-        let (features, content) = (self.v2_features()?, self.request_content(content.into())?);
+        let features = self.v2_features()?;
+        let content = self.request_content(content.into())?;
         if member == features.control.id() {
             return Err(Error::argument("member", "it is this node itself"));
         }
@@ -95,13 +96,16 @@ impl Topic {
         limit: Duration,
         options: RequestAnyOptions,
     ) -> Result<MemberResponse> {
-        let (features, content) = (self.v2_features()?, self.request_content(content.into())?);
+        let features = self.v2_features()?;
+        let content = self.request_content(content.into())?;
         let no_server = match &options.nick {
             Some(nick) => {
-                within("nick", nick.len(), Card::MAX_NICK).map(|()| "no other member with this nick takes requests")?
+                within("nick", nick.len(), Card::MAX_NICK)?;
+                "no other member with this nick takes requests"
             }
             None => "no other member takes requests",
         };
+
         let Features { balancer, presence, .. } = features;
         let send = |member, liveness| self.send_to(features, member, liveness, content.clone());
         let response = async {
@@ -118,7 +122,8 @@ impl Topic {
     }
 
     fn request_content(&self, content: Bytes) -> Result<Bytes> {
-        let (size, limit) = (content.len(), self.max_message_size());
+        let size = content.len();
+        let limit = self.max_message_size();
         if size > limit { Err(Error::TooLarge { size, limit }) } else { Ok(content) }
     }
 
@@ -138,7 +143,8 @@ impl Topic {
         // If the topic closes, the caller cancels this.
         let _ = self.resumed().await;
         let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
-        let (max_size, span) = (self.max_message_size(), self.inner.parts.span.clone());
+        let max_size = self.max_message_size();
+        let span = self.inner.parts.span.clone();
         let response = send_request(control, &requests.windows, member, liveness, content, max_size, locate);
         Box::pin(response.instrument(span)).await
     }

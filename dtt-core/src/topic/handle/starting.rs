@@ -42,6 +42,7 @@ impl Topic {
         (closer, progress): (Closer, watch::Sender<Progress>),
     ) -> Self {
         static NEXT_INSTANCE: AtomicU64 = AtomicU64::new(0);
+
         let Stack { sender, events, outbound, inbound } = stack;
         parts.membership.open(sender);
         let closes = CloseOnDrop { parts: parts.clone(), outbound: outbound.clone(), _progress: progress.clone() };
@@ -49,6 +50,7 @@ impl Topic {
         let token = parts.token.clone();
         let requested = closer.requested.clone();
         let driver = Box::new(Driver::new(parts.clone(), events, inbound));
+
         let instance = NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed);
         let topic = Self::new_handle(Arc::new(Inner {
             parts,
@@ -61,6 +63,7 @@ impl Topic {
             runtime: Spawner::current(),
             _keep: keep.clone(),
         }));
+
         let log = topic.own_log().cloned();
         let access = topic.inner.outbound.features().and_then(|it| Some(it.access.as_ref()?.state.clone()));
         let (is_running, stopped) = oneshot::channel::<()>();
@@ -75,6 +78,7 @@ impl Topic {
             // The node had to stay for the drain, also if the program has dropped all handles.
             drop(keep);
             progress.send_modify(|progress| progress.is_drained = true);
+
             select(stopped, pin!(sleep(timers::DRIVER_STOP_TIMEOUT))).await;
             if let Some(access) = access {
                 access.close().await;
@@ -86,6 +90,7 @@ impl Topic {
             progress.send_modify(|progress| progress.log = Some(result));
         };
         let storage_closed = task::spawn(close.instrument(span.clone()));
+
         let run = async move {
             let closes = closes;
             // A rotation that the application provides may panic. Then this topic closes, and nothing else does.
@@ -114,6 +119,8 @@ impl Drop for CloseOnDrop {
         // First, since closing the subscribers ends the waits of their readers.
         self.outbound.close();
         self.parts.subscribers.close();
-        self.parts.discovery.context.nearby.iter().for_each(|nearby| nearby.close());
+        if let Some(nearby) = &self.parts.discovery.context.nearby {
+            nearby.close();
+        }
     }
 }

@@ -107,7 +107,8 @@ impl Topic {
     /// member is there. Fails with `UNSUPPORTED` if all those members are of releases without values, and with `REFUSED` if they have
     /// more values than this node has room for.
     pub async fn values(&self, filter: &str, limit: Duration) -> Result<BTreeMap<String, Value>> {
-        let (filter, values) = (Filter::parse(filter)?, self.open_values()?);
+        let filter = Filter::parse(filter)?;
+        let values = self.open_values()?;
         values.check_filter(&filter)?;
         let caught_up = timeout(limit, Box::pin(self.while_open(values.catch_up()))).await;
         caught_up.unwrap_or(Err(Error::Timeout { what: "values", after: limit }))?;
@@ -180,7 +181,9 @@ impl Topic {
 
     async fn write_value(&self, key: &str, content: Option<Bytes>, options: SetOptions, place: Place) -> Result<()> {
         let what = if content.is_some() { "set" } else { "delete" };
-        let (SetOptions { stores, timeout: limit }, began) = (options, Instant::now());
+        let SetOptions { stores, timeout: limit } = options;
+        let began = Instant::now();
+
         check_key(key)?;
         if let Some(size) = content.as_ref().map(Bytes::len).filter(|size| *size > Value::MAX_CONTENT) {
             return Err(Error::ValueTooLarge { size, limit: Value::MAX_CONTENT });
@@ -188,6 +191,7 @@ impl Topic {
         if let Some(stores) = stores.filter(|stores| *stores > MAX_KEEPERS) {
             return Err(Error::argument("stores", format!("{stores}, at most {MAX_KEEPERS} are allowed")));
         }
+
         let values = self.open_values()?;
         let prepare = async {
             // Ahead of the write's turn, so that the lookups of many writes share their round trips.
@@ -211,9 +215,11 @@ impl Topic {
             };
             Err(Error::ValueTimeout { what, after: limit, is_written: false, why })
         })?;
+
         let write = values.write(key, content.as_deref())?;
         // The wait for keepers holds up no other call, since they may be away for long.
         drop(place);
+
         let Some(stores) = stores else { return Ok(()) };
         let confirm = async {
             values.confirm(write, stores).await;
