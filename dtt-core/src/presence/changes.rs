@@ -1,10 +1,7 @@
 //! A subscriber to the member list. It gets the difference between the list and what it has received, so it cannot miss a member, however
 //! late it comes and however slowly it reads.
 
-use std::{
-    sync::{Arc, Mutex, Weak},
-    task::Waker,
-};
+use std::sync::{Arc, Mutex, Weak};
 
 use super::{
     list::{Presence, to_member},
@@ -72,6 +69,7 @@ impl Presence {
         let new =
             list.iter().filter(|(id, member)| reported.get(*id).is_none_or(|earlier| !earlier.has_same_fields(member)));
         let changed: Vec<PeerId> = gone.chain(new.map(|(id, _)| id)).copied().collect();
+
         let capacity = subscriber.capacity.saturating_sub(subscriber.queue.depth());
         let event = |id: &PeerId| match list.get(id) {
             None => to_member(&reported.remove(id)?).map(Event::MemberLeft),
@@ -81,9 +79,12 @@ impl Presence {
             },
         };
         let events: Vec<Event> = changed.iter().take(capacity).filter_map(event).collect();
+
         let waker = subscriber.queue.push(&events);
         drop(reported);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
         changed.len() <= capacity
     }
 }

@@ -42,9 +42,12 @@ impl Presence {
         policy: AddressHints,
         token: CancellationToken,
     ) {
-        let (mut changed, mode) = (self.changed.subscribe(), gossip.peers().endpoint().mode());
+        let mut changed = self.changed.subscribe();
+        let mode = gossip.peers().endpoint().mode();
         let mut subscriptions = Subscriptions { control, reading: SelectAll::new(), leases: HashMap::new() };
-        let (mut own_address, mut check_at) = (None, Instant::now());
+        let mut own_address = None;
+        let mut check_at = Instant::now();
+
         loop {
             changed.mark_unchanged();
             let is_wanted = self.lock().is_wanted(self.now());
@@ -57,6 +60,7 @@ impl Presence {
                 subscriptions.reading = SelectAll::new();
                 subscriptions.leases.clear();
             }
+
             let mut events = Vec::new();
             let outputs: Vec<_> = {
                 let mut members = self.lock();
@@ -81,6 +85,7 @@ impl Presence {
                 subscribers.publish(&events);
                 self.notify_subscribers();
             }
+
             let due = self.lock().next_deadline().map(|at| mode.sleep_until(self.instant(at)));
             tokio::select! {
                 () = token.cancelled() => return,
@@ -97,7 +102,9 @@ impl Presence {
                     Read::Record(record) => {
                         let record = self.update(|members, now| members.take(now, *peer.as_bytes(), record));
                         // The record's addresses do not replace first-hand ones.
-                        if let Some((id, record)) = record.and_then(|record| Some((EndpointId::from_bytes(&record.member).ok()?, record))) {
+                        if let Some(record) = record
+                            && let Ok(id) = EndpointId::from_bytes(&record.member)
+                        {
                             learn_record(&gossip, &subscriptions.control.auth, id, &record);
                         }
                     }
@@ -189,7 +196,9 @@ fn record_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> B
     let reservation = reservation::follow(gossip.peers().clone(), auth.clone());
     // Nobody reserves a member as its forwarder that claims to be behind a NAT.
     let of_leaf = auth.routes().is_leaf(&gossip.peers().endpoint().id()).then_some(BehindNat { forwarder: None });
-    let (mut address, mut behind_nat) = (Vec::new(), None);
+
+    let mut address = Vec::new();
+    let mut behind_nat = None;
     let joined = move |change| {
         match change {
             Either::Left(new) => address = new,

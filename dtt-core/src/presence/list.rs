@@ -104,9 +104,8 @@ impl Presence {
     }
 
     pub(crate) fn link(&self, peer: &EndpointId, is_up: bool) {
-        self.update(|members, now| match is_up {
-            true => members.neighbor_up(now, *peer.as_bytes()),
-            false => members.neighbor_down(now, peer.as_bytes()),
+        self.update(|members, now| {
+            if is_up { members.neighbor_up(now, *peer.as_bytes()) } else { members.neighbor_down(now, peer.as_bytes()) }
         });
     }
 
@@ -184,10 +183,12 @@ impl Presence {
         let number = self.update(|members, now| members.begins_to_read(now, *peer.as_bytes(), wanted));
         let changed = self.changed.subscribe();
         let reading = Reading { presence: self, number };
+
         stream::unfold((reading, more, changed), move |(reading, mut more, mut changed)| async move {
             loop {
                 changed.mark_unchanged();
-                let (presence, number) = (&reading.presence, reading.number);
+                let presence = &reading.presence;
+                let number = reading.number;
                 let (records, later) = {
                     let mut members = presence.lock();
                     let next = members.next_cards(presence.now(), number)?;
@@ -200,6 +201,7 @@ impl Presence {
                 if !records.is_empty() {
                     return Some((stream::iter(records), (reading, more, changed)));
                 }
+
                 tokio::select! {
                     _ = changed.changed() => {}
                     () = sleep_until(presence.instant(later)) => {}

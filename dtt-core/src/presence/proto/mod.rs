@@ -308,7 +308,8 @@ impl Members {
             self.missing.remove(from);
             // It has restarted with a clock that is behind.
             if let Some(entry) = self.records.get_mut(from).filter(|entry| entry.record.session > record.session) {
-                (entry.since, entry.is_disputed) = (now, true);
+                entry.since = now;
+                entry.is_disputed = true;
                 self.readers.has_begun(from);
             }
             // With such a clock, it may also repeat a session. If its record was only overtaken, it ignores this one.
@@ -396,7 +397,9 @@ impl Members {
             self.want(now, now + timers::LEASE);
         }
         if !self.is_wanted(now) {
-            (self.fields_due, self.neighbors_due, self.recompute_at) = (None, None, None);
+            self.fields_due = None;
+            self.neighbors_due = None;
+            self.recompute_at = None;
             return self.forget_all();
         }
         if self.fields_due.into_iter().chain(self.neighbors_due).any(|at| at <= now) {
@@ -426,13 +429,17 @@ impl Members {
         let further = self.further_neighbors();
         let reached =
             reach::reached(&self.own.member, &self.neighbors, &records, &further, |record| own::is_lost(&lost, record));
+
         self.recordless.retain(|id, _| reached.recordless.contains(id));
         for id in &reached.recordless {
             self.recordless.entry(*id).or_insert(now);
         }
         let named = self.check_neighbor_list(now, &reached, &lost);
         let waits = self.recordless.values().map(|since| *since + timers::RECORD_WAIT).filter(|until| now < *until);
-        named.into_iter().chain(waits).min().into_iter().for_each(|at| self.recompute_by(at));
+        if let Some(at) = named.into_iter().chain(waits).min() {
+            self.recompute_by(at);
+        }
+
         // Without a watcher, the list is needed only to choose records to evict.
         if self.watches || self.records.len() >= MAX_MEMBERS / 2 {
             self.report(now, &reached);
@@ -462,6 +469,7 @@ impl Members {
         present.extend(reached.recordless.iter().filter(|id| is_recordless(id)).map(|id| (*id, None)));
         let records = reached.members.iter().filter_map(|id| Some((*id, Some(self.records.get(id)?.record.clone()))));
         present.extend(records);
+
         for (id, record) in &present {
             let member = || Member { id: *id, card: record.clone() };
             match self.reported.get_mut(id) {
@@ -478,26 +486,30 @@ impl Members {
                 }
             }
         }
-        let (mut gone, mut again) = (Vec::new(), None::<Duration>);
+
+        let mut gone = Vec::new();
+        let mut again: Option<Duration> = None;
         for (id, reported) in self.reported.iter_mut().filter(|(id, _)| !present.contains_key(*id)) {
             let has_left = self.records.get(id).is_some_and(|entry| entry.record.left);
             let lost = *reported.lost.get_or_insert(now);
-            if has_left || now >= lost + timers::UNREACHABLE_GRACE_PERIOD {
+            let deadline = lost + timers::UNREACHABLE_GRACE_PERIOD;
+            if has_left || now >= deadline {
                 gone.push(*id);
             } else {
-                again = Some(again.map_or(lost + timers::UNREACHABLE_GRACE_PERIOD, |again| {
-                    again.min(lost + timers::UNREACHABLE_GRACE_PERIOD)
-                }));
+                again = Some(again.map_or(deadline, |again| again.min(deadline)));
             }
         }
         for id in gone {
             let record = self.reported.remove(&id).and_then(|reported| reported.record);
             self.outputs.push_back(Output::Left(Member { id, card: record }));
         }
+
         if !self.watches {
             self.outputs.retain(|output| matches!(output, Output::Ask(..)));
         }
-        again.into_iter().for_each(|at| self.recompute_by(at));
+        if let Some(at) = again {
+            self.recompute_by(at);
+        }
     }
 
     /// The members that are there, without this node.

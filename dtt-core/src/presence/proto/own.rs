@@ -90,7 +90,8 @@ impl Members {
         self.own.session = session.saturating_add(1);
         if self.fields_due.is_none() {
             let at = now.max(self.supersedes);
-            (self.fields_due, self.supersedes) = (Some(at), at + timers::SUPERSEDE_INTERVAL);
+            self.fields_due = Some(at);
+            self.supersedes = at + timers::SUPERSEDE_INTERVAL;
         }
     }
 
@@ -101,7 +102,10 @@ impl Members {
 
     /// Makes a new record of this node.
     pub(super) fn publish(&mut self, now: Duration) {
-        (self.fields_due, self.neighbors_due, self.published) = (None, None, now);
+        self.fields_due = None;
+        self.neighbors_due = None;
+        self.published = now;
+
         self.own.number += 1;
         let record = std::sync::Arc::new(self.own.clone());
         self.published_further = self.own_further_neighbors().collect();
@@ -122,6 +126,7 @@ impl Members {
         {
             self.supersede(now, *session);
         }
+
         let current = self.records.get(&self.own.member)?.record.clone();
         let has_no_record =
             |id: &PeerId| self.recordless.get(id).is_some_and(|since| now >= *since + timers::RECORD_WAIT);
@@ -137,11 +142,10 @@ impl Members {
             || is_outdated && self.own.neighbors.is_empty()
             || outdated.any(is_gone)
             || new.any(|id| reached.unnamed.contains(id) && (self.records.contains_key(id) || has_no_record(id)));
+
         self.neighbors_due = if matters {
-            Some(
-                self.neighbors_due
-                    .map_or(now + timers::PUBLISH_DELAY, |planned| planned.min(now + timers::PUBLISH_DELAY)),
-            )
+            let soon = now + timers::PUBLISH_DELAY;
+            Some(self.neighbors_due.map_or(soon, |planned| planned.min(soon)))
         } else {
             // Jitter, so that members do not publish together.
             let share = 1.0 + f64::from(self.own.member[0]) / 128.0;

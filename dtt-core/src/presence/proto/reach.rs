@@ -49,10 +49,12 @@ pub(super) fn reached(
             }
         }
     };
+
     let named = records.get(own).into_iter().flat_map(|record| &record.neighbors);
     for neighbor in named.chain(further.get(own).into_iter().flatten()) {
         follow(&mut reached, neighbor, false);
     }
+
     for neighbor in neighbors {
         if !reached.members.contains(neighbor) {
             reached.unnamed.insert(*neighbor);

@@ -45,16 +45,25 @@ impl Readers {
     ) -> u64 {
         let deferred_until = if self.interrupted.remove(&peer) { Duration::ZERO } else { deferred_until };
         let deferred = everybody.filter(|member| *member != peer).collect();
-        let (unread, next) = (BTreeSet::new(), Duration::ZERO);
+        let reader = Reader {
+            peer,
+            until,
+            unread: BTreeSet::new(),
+            deferred,
+            deferred_until,
+            is_neighbor,
+            next: Duration::ZERO,
+        };
         self.last += 1;
-        self.readers.insert(self.last, Reader { peer, until, unread, deferred, deferred_until, is_neighbor, next });
+        self.readers.insert(self.last, reader);
         self.last
     }
 
     /// Renews a lease, and queues the record of `own`.
     pub(super) fn renew(&mut self, reader: u64, until: Duration, own: PeerId) {
         if let Some(state) = self.readers.get_mut(&reader) {
-            (state.until, state.next) = (until, Duration::ZERO);
+            state.until = until;
+            state.next = Duration::ZERO;
             state.unread.insert(own);
         }
     }
@@ -70,10 +79,9 @@ impl Readers {
 
     /// A peer has restarted, so its deferred records are due at once.
     pub(super) fn has_begun(&mut self, peer: &PeerId) {
-        self.readers
-            .values_mut()
-            .filter(|state| state.peer == *peer)
-            .for_each(|state| state.deferred_until = Duration::ZERO);
+        for state in self.readers.values_mut().filter(|state| state.peer == *peer) {
+            state.deferred_until = Duration::ZERO;
+        }
     }
 
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
@@ -82,12 +90,16 @@ impl Readers {
 
     /// A member gets its own record.
     pub(super) fn send_back(&mut self, peer: &PeerId) {
-        self.readers.values_mut().filter(|state| state.peer == *peer).for_each(|state| _ = state.unread.insert(*peer));
+        for state in self.readers.values_mut().filter(|state| state.peer == *peer) {
+            state.unread.insert(*peer);
+        }
     }
 
     /// What is unread goes out at once.
     pub(super) fn end_pauses(&mut self) {
-        self.readers.values_mut().for_each(|state| state.next = Duration::ZERO);
+        for state in self.readers.values_mut() {
+            state.next = Duration::ZERO;
+        }
     }
 
     pub(super) fn remove(&mut self, reader: u64) {
