@@ -105,6 +105,7 @@ impl Topic {
             let problem = format!("its public key is not that of the endpoint {}", endpoint.id());
             return Err(Error::argument("signing_key", problem));
         }
+
         let context = Context {
             keys: Arc::new(record_publisher.keys().clone()),
             signing_key: record_publisher.signing_key().clone(),
@@ -118,11 +119,13 @@ impl Topic {
             found: Arc::default(),
             has_accents: false,
         };
+
         let keep = Arc::new(Counted::new(record_publisher.pub_key().to_bytes()));
         let parts = Parts::new(context, CancellationToken::new())?;
         let stack = foreign_gossip::subscribe(gossip, &parts).await?;
         let closer = Closer::new(&parts);
         let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep, closer);
+
         if !async_bootstrap {
             topic.joined().await?;
         }

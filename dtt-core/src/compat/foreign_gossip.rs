@@ -27,9 +27,11 @@ const EVENT_CAPACITY: usize = 4096;
 const RESYNC_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn subscribe(gossip: Gossip, parts: &Parts) -> Result<Stack> {
-    let (topic, max_message_size) = ((*parts.discovery.context.topic_id()).into(), gossip.max_message_size());
+    let topic = (*parts.discovery.context.topic_id()).into();
+    let max_message_size = gossip.max_message_size();
     let options = JoinOptions { bootstrap: Default::default(), subscription_capacity: EVENT_CAPACITY };
     let (sender, events) = gossip.subscribe_with_opts(topic, options).await.map_err(failed)?.split();
+
     let log = |error: &_| tracing::warn!(target: "dtt::topic", %error, "the gossip layer ended the topic");
     let events = events.inspect_err(log).scan((), |(), event| ready(event.ok())).boxed();
     Ok(plain_stack(parts, Arc::new(Foreign { gossip, topic, sender }), events, max_message_size))

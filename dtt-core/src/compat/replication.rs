@@ -87,7 +87,10 @@ impl Fallback for Client {
         if knows_haves(self).await {
             return Err(StreamError::Ended);
         }
-        clock.into_iter().for_each(|(log, reading)| log.confirm_clock(reading));
+        if let Some((log, reading)) = clock {
+            log.confirm_clock(reading);
+        }
+
         let has_log = differing_days(self, u64::MAX, Vec::new()).await.is_ok();
         delivery.update(|replica| {
             replica.hello(
@@ -102,6 +105,7 @@ impl Fallback for Client {
                 true,
             )
         });
+
         let mut pulled: Option<Instant> = None;
         loop {
             let is_active = || {
@@ -118,6 +122,7 @@ impl Fallback for Client {
                 self.fetched.send(Fetched::Synced(*task)).await.or(Err(StreamError::Stopped))?;
                 pulled = Some(Instant::now());
             }
+
             // A round that brings acknowledgments makes room for the next messages.
             if !poll_acks(self, has_log).await {
                 sleep(ACK_INTERVAL).await;
@@ -219,7 +224,9 @@ async fn pull_log(client: &Client, log: &Log) -> Result<(), StreamError> {
 
 /// If the stream has failed, its response says so.
 fn send(more: &mpsc::UnboundedSender<Bytes>, frames: Vec<Vec<u8>>) {
-    frames.into_iter().for_each(|frame| drop(more.send(frame.into())));
+    for frame in frames {
+        let _ = more.send(frame.into());
+    }
 }
 
 /// The response to request 0.
@@ -258,6 +265,7 @@ async fn serve_log(
     if days.is_empty() {
         return Some(first.boxed());
     }
+
     let rest = async move {
         let theirs = list::<Has>(&mut more)
             .await?
@@ -269,9 +277,10 @@ async fn serve_log(
             .into_iter()
             .filter_map(|it| Some(Begun { pieces: it.pieces.checked()?, ..it }))
             .collect();
-        let frames = move |message: Stored| match message.read().is_some_and(|it| it.head.sent_ms >= since_ms) {
-            true => inline::frames(message, MAX_FRAME, &partials),
-            false => Vec::new(),
+
+        let frames = move |message: Stored| {
+            let is_recent = message.read().is_some_and(|it| it.head.sent_ms >= since_ms);
+            if is_recent { inline::frames(message, MAX_FRAME, &partials) } else { Vec::new() }
         };
         let wanted = log.index(|held| held.wanted(&days, theirs));
         // What the disk has not taken is left out, and the response then ends as incomplete.
@@ -288,7 +297,8 @@ fn later(response: impl Future<Output = Option<ResponseBody>> + Send + 'static) 
 
 /// A list that comes in frames. `None` if there is none, or if it is too long or too slow.
 async fn list<T: DeserializeOwned>(frames: &mut (impl Stream<Item = Option<Bytes>> + Unpin)) -> Option<Vec<T>> {
-    let (mut list, deadline) = (Vec::new(), Instant::now() + PULL_TIMEOUT);
+    let mut list = Vec::new();
+    let deadline = Instant::now() + PULL_TIMEOUT;
     for _ in 0..MAX_LIST_FRAMES {
         let frame = timeout_at(deadline, frames.next())
             .await

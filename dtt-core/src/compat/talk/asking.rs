@@ -70,7 +70,10 @@ impl<M> Talk<M> {
         self.repair.forget_questions();
         self.history.takes_back();
         self.each_restless(|stream| {
-            stream.holes.values_mut().for_each(|hole| (hole.asked, hole.last_asked) = (0, None));
+            for hole in stream.holes.values_mut() {
+                hole.asked = 0;
+                hole.last_asked = None;
+            }
         });
     }
 
@@ -82,15 +85,20 @@ impl<M> Talk<M> {
         self.each_restless(|stream| {
             stream.opening = stream.opening.and(Some(until));
             // The time of a gap begins when a neighbor is asked, or after this time.
-            stream.holes.values_mut().for_each(|hole| hole.since = now.mono + timers::RESUME_WAIT);
+            for hole in stream.holes.values_mut() {
+                hole.since = now.mono + timers::RESUME_WAIT;
+            }
         });
-        neighbors.into_iter().for_each(|peer| self.neighbor_up(now, peer));
+        for peer in neighbors {
+            self.neighbor_up(now, peer);
+        }
     }
 
     fn each_restless(&mut self, mut change: impl FnMut(&mut Stream<M>)) {
         for voice in &self.restless {
-            let stream = self.authors.get(voice).and_then(|session| session.stream.as_mut());
-            stream.into_iter().for_each(&mut change);
+            if let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) {
+                change(stream);
+            }
         }
     }
 
@@ -118,7 +126,8 @@ impl<M> Talk<M> {
     /// Another member says where each author stands.
     fn learn(&mut self, now: Now, peer: PeerId, wanted: &Wanted) {
         let whole: Vec<Voice> = wanted.sessions.iter().map(voice_of).filter(|voice| self.is_whole(voice)).collect();
-        let (own, authors) = (self.own, &mut self.authors);
+        let own = self.own;
+        let authors = &mut self.authors;
         let has_stream = |session: &mut Session<M>| session.stream.is_some();
         let is_known = |voice: &Voice| *voice == own || whole.contains(voice);
         self.repair.learn(wanted, |voice| is_known(voice) || authors.get(voice).is_some_and(has_stream));
@@ -145,13 +154,17 @@ impl<M> Talk<M> {
         // Those that spoke last come first.
         let mut alive: Vec<_> = self.authors.streams().take_while(is_alive).map(|(voice, _)| voice.author).collect();
         alive.dedup();
+
         for voice in self.restless.iter().copied().collect::<Vec<_>>() {
             if let Some(stream) = self.authors.get(&voice).and_then(|session| session.stream.as_mut()) {
                 self.repair.care_for(now.mono, late, &voice, stream, &alive, &mut asks);
             }
             self.release(now, &voice);
         }
-        asks.into_questions().for_each(|(peer, wanted)| self.ask(peer, wanted));
+
+        for (peer, wanted) in asks.into_questions() {
+            self.ask(peer, wanted);
+        }
         self.retry_start_queries(now);
     }
 

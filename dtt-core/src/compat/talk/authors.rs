@@ -151,17 +151,21 @@ impl<M> Authors<M> {
                 return None;
             }
             if let Some((voice, sessions)) = self.forget_one(now) {
-                sessions.into_iter().for_each(|old| forgotten(Voice { session: old.id, ..voice }, old));
+                for old in sessions {
+                    forgotten(Voice { session: old.id, ..voice }, old);
+                }
             }
             let new = Author { first: now.mono, last: now.mono, sessions: Vec::new(), forgotten: None };
             self.known.put(key, new);
         }
+
         let author = self.known.get_mut(&key)?;
         author.last = now.mono.max(author.last);
         if let Some(place) = author.sessions.iter().position(|session| session.id == voice.session) {
             author.sessions[place..].rotate_left(1);
             return author.sessions.last_mut();
         }
+
         if !author.may_begin(voice.session, age) {
             return None;
         }
@@ -175,6 +179,7 @@ impl<M> Authors<M> {
             author.forgotten = author.forgotten.max(Some(old.id));
             forgotten(Voice { session: old.id, ..*voice }, old);
         }
+
         // Most authors have one session. A plain push would make room for four.
         author.sessions.reserve_exact(1);
         author.sessions.push(Session { id: voice.session, stream: None, next_direct: 0 });

@@ -6,7 +6,8 @@ use crate::base::now::Now;
 impl<M> Talk<M> {
     /// The stream of a session whose first message has come.
     pub(super) fn new_stream(&self, now: Now, heard: &Heard, first: Option<u64>) -> Stream<M> {
-        let (voice, live_first) = (&heard.voice, first.unwrap_or(heard.number));
+        let voice = &heard.voice;
+        let live_first = first.unwrap_or(heard.number);
         let opening = first.is_none().then(|| now.mono.saturating_add(self.repair.gap_wait()));
         let mut stream = Stream::new(live_first, opening);
         stream.begins_at_join =

@@ -98,6 +98,7 @@ impl Cache {
         let Some(first) = self.entries.pop_front() else { return };
         let size = |entry: &Entry| entry.bytes.len() + ENTRY;
         self.gone += 1;
+
         let mut is_last = self.last_words.peek(&first.voice).is_none_or(|last| last.number < first.number);
         if let Some(places) = self.places.get_mut(&first.voice) {
             places.remove(&first.number);
@@ -110,6 +111,7 @@ impl Cache {
             self.bytes -= size(&first);
             return;
         }
+
         self.last_words_bytes += size(&first);
         let replaced = self.last_words.put(first.voice, first);
         let mut forgotten = replaced.map_or(0, |old| size(&old));
@@ -123,7 +125,9 @@ impl Cache {
     /// Where the last `count` messages begin in each session. One that came late does not displace a newer one of its session.
     fn last(&self, count: usize) -> HashMap<Voice, u64> {
         let mut counts: HashMap<Voice, usize> = HashMap::new();
-        self.entries.iter().rev().take(count).for_each(|entry| *counts.entry(entry.voice).or_default() += 1);
+        for entry in self.entries.iter().rev().take(count) {
+            *counts.entry(entry.voice).or_default() += 1;
+        }
         let first =
             |(voice, count): (Voice, usize)| Some((voice, *self.places.get(&voice)?.keys().rev().take(count).min()?));
         counts.into_iter().filter_map(first).collect()
@@ -141,10 +145,12 @@ impl Cache {
             .iter()
             .map(|known| (Voice { author: known.author, session: known.session, signed: known.signed }, known))
             .collect();
-        let (since, last_age) = (Duration::from_millis(wanted.since_ms), Duration::from_millis(wanted.last_ms));
+        let since = Duration::from_millis(wanted.since_ms);
+        let last_age = Duration::from_millis(wanted.last_ms);
         let age = |entry: &Entry| now.saturating_sub(entry.at);
         let lacks =
             |entry: &Entry| known.get(&entry.voice).map_or(age(entry) < since, |known| known.lacks(entry.number));
+
         // A history has the whole end of a session. What it left out would follow the author's next session.
         let mut history = self.last(wanted.last as usize);
         for entry in self.entries.iter().filter(|entry| age(entry) < last_age) {
@@ -154,6 +160,7 @@ impl Cache {
             let is_history = history.get(&entry.voice).is_some_and(|first| entry.number >= *first);
             age(entry) < self.age && (lacks(entry) || is_history)
         };
+
         let last_words = self.last_words.iter().rev().map(|(_, entry)| entry);
         let last_words = last_words.filter(|entry| known.contains_key(&entry.voice) && lacks(entry));
         let entries = self.entries.iter().filter(|entry| is_wanted(entry));

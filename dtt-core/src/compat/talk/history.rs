@@ -112,6 +112,7 @@ impl<M> History<M> {
         if self.asks_left == 0 || self.is_asking {
             return None;
         }
+
         let until = now + self.wait();
         if self.asks_left == ASKS || self.until.is_some_and(|later| later > until) {
             // Over a slow path, what was said just before may take seconds to come. Whatever is late follows like a missed message.
@@ -121,12 +122,13 @@ impl<M> History<M> {
             // Each neighbor has the same time.
             self.until = self.until.map(|_| until.min(self.latest));
         }
-        (self.asks_left, self.is_asking, self.looked_at) = (self.asks_left - 1, true, self.replayed.len());
+
+        self.asks_left -= 1;
+        self.is_asking = true;
+        self.looked_at = self.replayed.len();
         self.asked.push(peer);
-        let age = match self.is_asked_for() {
-            true => self.age,
-            false => self.recent(now).unwrap_or_default(),
-        };
+
+        let age = if self.is_asked_for() { self.age } else { self.recent(now).unwrap_or_default() };
         let last_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         Some(Wanted { last: self.last, last_ms, ..Wanted::default() })
     }
@@ -210,8 +212,11 @@ impl<M> History<M> {
 
     /// A neighbor has answered, or its answer has ended early. Returns whether another one may have more.
     pub(super) fn answered(&mut self) -> bool {
-        (self.is_asking, self.follows) = (false, Some(0));
-        let (has_none, has_few) = (self.replayed.is_empty(), self.replayed.len() < self.last as usize);
+        self.is_asking = false;
+        self.follows = Some(0);
+
+        let has_none = self.replayed.is_empty();
+        let has_few = self.replayed.len() < self.last as usize;
         // What was said just before is not worth a wait for another answer. Otherwise, the neighbor may have come a moment ago, too.
         // How old its messages are does not show that.
         self.is_asked_for() && (has_none || self.until.is_some() && (has_few || !self.age.is_zero()))
@@ -235,20 +240,30 @@ impl<M> History<M> {
     /// The history in the order in which others got it, but with each author's sessions in order, and the first number of each session
     /// in it. Messages that were also heard meanwhile are new, so they are not in it, and neither are later ones.
     pub(super) fn take_replayed(&mut self) -> (Messages<M>, HashMap<Voice, u64>) {
-        (self.bytes, self.known) = (0, HashMap::new());
+        self.bytes = 0;
+        self.known = HashMap::new();
         if !self.replayed.is_empty() {
             self.asks_left = 0;
         }
+
         let mut ranked: Vec<_> = std::mem::take(&mut self.ranks).into_iter().zip(self.replayed.drain(..)).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
         let mut replayed: Messages<M> =
             order_sessions(ranked, |(_, (heard, _))| heard.voice).map(|(_, message)| message).collect();
-        let (mut first, mut live, mut last) = (HashMap::new(), HashMap::new(), HashMap::new());
+
+        let mut first = HashMap::new();
+        let mut live = HashMap::new();
+        let mut last = HashMap::new();
         let least = |numbers: &mut HashMap<Voice, u64>, heard: &Heard| {
             numbers.entry(heard.voice).and_modify(|least| *least = heard.number.min(*least)).or_insert(heard.number);
         };
-        replayed.iter().for_each(|(heard, _)| least(&mut first, heard));
-        self.live.iter_mut().filter_map(Live::message_mut).for_each(|(heard, _)| least(&mut live, heard));
+        for (heard, _) in &replayed {
+            least(&mut first, heard);
+        }
+        for (heard, _) in self.live.iter_mut().filter_map(Live::message_mut) {
+            least(&mut live, heard);
+        }
+
         replayed.retain(|(heard, _)| live.get(&heard.voice).is_none_or(|live| heard.number < *live));
         for (Heard { voice, number, .. }, _) in &replayed {
             last.entry(*voice).and_modify(|last| *last = *number.max(last)).or_insert(*number);
@@ -256,6 +271,7 @@ impl<M> History<M> {
         for (voice, first) in &mut first {
             *first = live.get(voice).map_or(*first, |live| *live.min(first));
         }
+
         if !std::mem::replace(&mut self.has_come, true) && self.is_asked_for() {
             self.untold = Some(last);
         }

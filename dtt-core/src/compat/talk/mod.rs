@@ -144,7 +144,8 @@ impl<M> Talk<M> {
         }
         match self.history.hold(from, heard, message.into()) {
             Some((heard, body)) => {
-                let (first, age) = (self.expected_first(&heard), age(now, &heard));
+                let first = self.expected_first(&heard);
+                let age = age(now, &heard);
                 self.take(now, from, heard, body, first, age)
             }
             None => true,
@@ -282,7 +283,7 @@ impl<M> Talk<M> {
     /// Takes a message in. `first`: the number with which its session begins here if it is unknown, as far as that is
     /// certain.
     fn take(&mut self, now: Now, from: PeerId, heard: Heard, body: Body<M>, first: Option<u64>, age: Age) -> bool {
-        let (voice, number) = (heard.voice, heard.number);
+        let Heard { voice, number, .. } = heard;
         let mut hole = self.repair.new_hole(now.mono, from);
         let is_new_session = self.authors.peek(&voice).is_none();
         let new_stream = is_new_session.then(|| self.new_stream(now, &heard, first));
@@ -291,6 +292,7 @@ impl<M> Talk<M> {
             || self.authors.peek(&voice).is_none_or(|stream| !stream.begins_at_join)
                 && !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
+
         if !heard.logged {
             self.rumors.remove(&voice);
         }
@@ -301,6 +303,7 @@ impl<M> Talk<M> {
             hole.ask_at = now.mono;
             session.stream = Some(new_stream);
         }
+
         let Some(stream) = &mut session.stream else { return false };
         stream.heard_at = now.mono;
         if !heard.logged {
@@ -309,14 +312,16 @@ impl<M> Talk<M> {
         // On a congested link, answers overtake gossip. Asking again would fetch each payload a second time.
         let is_flowing = stream.gossiped_at.is_some_and(|at| now.mono < at + timers::MIN_COMPARE_INTERVAL);
         let opens = is_new_session && stream.opening.is_some();
+
         if !stream.note(number, now.mono, hole) {
-            if let Some(count) = is_owed.then(|| stream.lose_beginning(number)).flatten() {
+            if is_owed && let Some(count) = stream.lose_beginning(number) {
                 tell(&mut self.outputs, &mut self.missed, voice)(Out::Missed { first: number, count });
             }
             // Anybody can claim to be the author of a message without signature.
             self.contradictions += u64::from(voice.signed && self.cache.contradicts(&voice, number, &heard.bytes));
             return false;
         }
+
         let before = stream.bytes;
         match body {
             Body::Whole(message) => stream.put(number, message, heard.bytes.len()),
@@ -327,6 +332,7 @@ impl<M> Talk<M> {
         let after = stream.bytes;
         self.waiting = self.waiting + after - before;
         self.release(now, &voice);
+
         self.cache.add(now.mono, voice, number, heard.bytes);
         self.repair.something_was_said(now.mono);
         self.repair.has_heard(&voice);
@@ -350,12 +356,14 @@ impl<M> Talk<M> {
         let begins = |talk: &Self, voice: &Voice| {
             let first = *first.get(voice)?;
             // The neighbor may have joined later than this node.
-            let owed = match talk.history.is_asked_for() {
-                true => talk.repair.told_first(voice, first),
-                false => talk.owed_first(voice, first),
+            let owed = if talk.history.is_asked_for() {
+                talk.repair.told_first(voice, first)
+            } else {
+                talk.owed_first(voice, first)
             };
             Some(owed.unwrap_or(first))
         };
+
         for (heard, body) in replayed {
             let first = begins(self, &heard.voice);
             // A slow history finds sessions that wait for their start. It shows that as well as a prompt one, if it reaches back to the join.
@@ -366,6 +374,7 @@ impl<M> Talk<M> {
         }
         let end = self.history_end();
         self.outputs.extend(end);
+
         for live in self.history.take_live() {
             let (from, heard, body) = match live {
                 Live::Swarm(from, heard, body) => (from, heard, body),
@@ -382,10 +391,12 @@ impl<M> Talk<M> {
 }
 
 fn age(now: Now, heard: &Heard) -> Age {
-    match heard.logged {
-        true => Age::Logged,
-        false if is_fresh(now, heard.sent_ms) => Age::Fresh,
-        false => Age::Old,
+    if heard.logged {
+        Age::Logged
+    } else if is_fresh(now, heard.sent_ms) {
+        Age::Fresh
+    } else {
+        Age::Old
     }
 }
 

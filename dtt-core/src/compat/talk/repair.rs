@@ -166,7 +166,9 @@ impl Repair {
     /// Makes sure that a stream is looked at when it needs care.
     pub(super) fn look_at<M>(&mut self, now: Duration, stream: &Stream<M>) {
         let holes = stream.holes.values().map(|hole| hole.ask_at.min(hole.since.saturating_add(self.wait)));
-        holes.chain(stream.opening).min().into_iter().for_each(|at| self.wake_at(now, at));
+        if let Some(at) = holes.chain(stream.opening).min() {
+            self.wake_at(now, at);
+        }
     }
 
     pub(super) fn wake_at(&mut self, now: Duration, at: Duration) {
@@ -201,7 +203,8 @@ impl Repair {
         alive: &[PeerId],
         asks: &mut Asks,
     ) {
-        let (mut over, far) = (Vec::new(), self.far(voice.author, alive));
+        let mut over = Vec::new();
+        let far = self.far(voice.author, alive);
         for (start, hole) in &mut stream.holes {
             // If the process was stopped, or the machine slept, answers still wait to be read.
             hole.since = (hole.since + late).min(now.max(hole.since));
@@ -211,6 +214,7 @@ impl Repair {
             let is_open = |(peer, at): (PeerId, Duration)| {
                 self.asked.get(&peer) == Some(&at) && now < at + timers::GAP_ANSWER_TIMEOUT
             };
+
             if has_asked && hole.since.saturating_add(self.wait) <= now {
                 if !hole.last_asked.is_some_and(is_open) {
                     over.push(*start);
@@ -235,10 +239,9 @@ impl Repair {
                     hole.ask_at = now + timers::GAP_BATCH_INTERVAL;
                     continue;
                 };
-                (hole.asked, hole.ask_at) = (
-                    hole.asked + 1,
-                    now + Backoff::doubling(timers::GAP_BACKOFF, timers::MAX_GAP_BACKOFF).delay(hole.asked),
-                );
+
+                hole.ask_at = now + Backoff::doubling(timers::GAP_BACKOFF, timers::MAX_GAP_BACKOFF).delay(hole.asked);
+                hole.asked += 1;
                 hole.asked_it |= peer == hole.shown_by;
                 if !is_far {
                     hole.since = hole.since.min(now);
@@ -248,7 +251,10 @@ impl Repair {
                 asks.add(peer, voice, *start, hole.end - start);
             }
         }
-        over.into_iter().for_each(|start| stream.give_up(start));
+
+        for start in over {
+            stream.give_up(start);
+        }
     }
 
     /// Whether a member may be asked for everything. If it was asked a moment ago, some neighbor is asked a little later:
@@ -364,7 +370,10 @@ pub(super) fn everything<'a, M: 'a>(
         let holes = stream.holes.iter().take(MAX_RANGES).map(|(start, hole)| (*start, hole.end - start));
         (stream.heard_at, known(&voice, holes.collect(), Some(stream.next)))
     });
-    let (mut sessions, mut bytes, mut left_out) = (Vec::new(), 0, Duration::ZERO);
+
+    let mut sessions = Vec::new();
+    let mut bytes = 0;
+    let mut left_out = Duration::ZERO;
     for (heard_at, known) in own.into_iter().map(whole).chain(others).chain(told.map(whole)) {
         bytes += SESSION + RANGE * known.missing.len();
         if bytes <= MAX_SESSION_BYTES {
@@ -373,6 +382,7 @@ pub(super) fn everything<'a, M: 'a>(
             left_out = left_out.max(heard_at);
         }
     }
+
     // Of a session that is not listed, everything is wanted that was said since then. What this node knows should not come again.
     let since = now.saturating_sub(begin.max(left_out)) + timers::QUESTION_DELAY;
     let since_ms = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);

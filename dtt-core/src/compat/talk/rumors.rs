@@ -118,6 +118,7 @@ impl<M> Talk<M> {
         let mut lags = asked.map(|asked| std::mem::take(&mut asked.open)).unwrap_or_default();
         lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
         let (owed, mut others): (Vec<Lag>, Vec<Lag>) = lags.into_iter().partition(|(voice, ..)| self.is_owed(voice));
+
         // Whether the others were published since this node joined, only their authors can tell.
         others.sort_by_key(|(voice, ..)| self.rumors.relayed.contains_key(voice));
         let wanted = owed.iter().chain(&others);
@@ -126,6 +127,7 @@ impl<M> Talk<M> {
             let wanted = self.everything(now);
             self.ask(author, wanted);
         }
+
         self.rumors.relayed.retain(|_, (_, until)| now.mono < *until);
         for (voice, next, _) in others {
             // A full table takes nothing new. Otherwise, sessions that push each other out would circle for good.

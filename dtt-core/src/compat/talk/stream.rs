@@ -105,6 +105,7 @@ impl<M> Stream<M> {
             self.next = number.saturating_add(1);
             return true;
         }
+
         if number < self.first {
             if self.opening.is_none() {
                 return false;
@@ -112,9 +113,12 @@ impl<M> Stream<M> {
             self.begin(number + 1, new_hole);
             self.first = number;
             // Nothing is earlier than the first message of all.
-            self.opening.take_if(|_| number == 0);
+            if number == 0 {
+                self.opening = None;
+            }
             return true;
         }
+
         let Some((&start, &hole)) = self.holes.range(..=number).next_back().filter(|(_, hole)| number < hole.end)
         else {
             return false;
@@ -194,7 +198,8 @@ impl<M> Stream<M> {
         self.opening = None;
         match (self.first_hole(), self.fetching.first().copied()) {
             (hole, Some(number)) if hole.is_none_or(|hole| number < hole) => self.lose_payload(number),
-            (hole, _) => hole.into_iter().for_each(|hole| self.give_up(hole)),
+            (Some(hole), _) => self.give_up(hole),
+            (None, _) => {}
         }
     }
 

@@ -92,7 +92,8 @@ impl SlotKeys for MinuteKeys {
     }
 
     fn item(&self, record: &Record, _: u64, _: Option<i64>) -> Result<Option<SlotItem>> {
-        let (slot, value) = (self.slot(), self.seal(record)?);
+        let slot = self.slot();
+        let value = self.seal(record)?;
         let item = MutableItem::new(slot.signing_key().clone(), &value, Slot::SEQ, Some(slot.salt()));
         // The deployed protocol compares the sequence number, which is always the same.
         Ok(Some(SlotItem { item, cas: Some(Slot::SEQ) }))
