@@ -57,8 +57,12 @@ pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result
     if INSIDE.get() || exit::has_begun() {
         return Ok(());
     }
+
     let late: Vec<_> = callbacks.iter().filter(|callback| !callback.is_released_by(deadline)).collect();
-    late.iter().for_each(|callback| callback.stop());
+    for callback in &late {
+        callback.stop();
+    }
+
     let is_running = || late.iter().any(|callback| callback.is_running());
     if is_running() {
         return Err(Error::ListenerRuns);
@@ -108,6 +112,7 @@ impl Answering {
             Ok(requests) => requests,
             Err(error) => return Ok(Err(error)),
         };
+
         let this = Arc::new(Self {
             topic: topic.instance(),
             stopped: CancellationToken::new(),
@@ -117,6 +122,7 @@ impl Answering {
         });
         let mask = answerer.mask();
         let answers = Arc::new(Foreign::new(Answers { answerer, done: Done(this.clone()) }, mask));
+
         runtime.spawn(this.stopped.clone().run_until_cancelled_owned(async move {
             let handlers = HandlerLimit::default();
             while let Some(request) = requests.next().await {
@@ -128,6 +134,7 @@ impl Answering {
                         let _ = request.refuse_as_busy();
                         return;
                     };
+
                     let _context = runtime::context();
                     let this = &answers.done.0;
                     this.running.fetch_add(1, Ordering::SeqCst);
@@ -137,6 +144,7 @@ impl Answering {
                     this.running.fetch_sub(1, Ordering::SeqCst);
                     drop(running);
                 };
+
                 // The member is told that nobody answers, as if the program had dropped the request.
                 if let Err(error) = std::thread::Builder::new().name("dtt-request".into()).spawn(call) {
                     tracing::warn!(target: "dtt::callback", %error, "no thread for a request");

@@ -58,12 +58,16 @@ impl Bell {
             Some(descriptor) => descriptor.raise(),
             None => {}
         }
-        let (waiting, wakers) = (state.waiting, std::mem::take(&mut state.wakers));
+        let waiting = state.waiting;
+        let wakers = std::mem::take(&mut state.wakers);
         drop(state);
+
         if waiting > 0 {
             self.rung.notify_all();
         }
-        wakers.into_iter().for_each(|(_, waker)| waker.wake());
+        for (_, waker) in wakers {
+            waker.wake();
+        }
     }
 
     /// Makes the next ring call this waker. It replaces an earlier one with the same number.

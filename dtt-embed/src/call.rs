@@ -191,11 +191,13 @@ impl Call {
             Some(Ok(begun)) => begun,
             _ => Box::new(make()?),
         };
+
         // Before the look, since the future may be done right after it.
         self.readiness.reset(true);
         if let Some(waker) = &*self.waker.lock().unpoisoned() {
             self.readiness.bell.call(0, waker.proxy());
         }
+
         let found = Pin::new(&mut future).poll(&mut Context::from_waker(&Waker::from(self.readiness.clone())));
         if found.is_pending() {
             // A call that is done at once never hashes its arguments.

@@ -44,17 +44,20 @@ fn release_ports_and_locks() {
 fn is_node_socket(descriptor: i32) -> bool {
     // SAFETY: each address has its own size, and all zeros are a valid address.
     unsafe {
-        let (mut kind, mut size) = (0i32, size_of::<i32>() as libc::socklen_t);
+        let mut kind = 0i32;
+        let mut size = size_of::<i32>() as libc::socklen_t;
         let at = (&raw mut kind).cast();
         if libc::getsockopt(descriptor, libc::SOL_SOCKET, libc::SO_TYPE, at, &mut size) != 0 || kind != libc::SOCK_DGRAM
         {
             return false;
         }
+
         let mut address: libc::sockaddr_in6 = std::mem::zeroed();
         let mut size = size_of::<libc::sockaddr_in6>() as libc::socklen_t;
         if libc::getsockname(descriptor, (&raw mut address).cast(), &mut size) != 0 {
             return false;
         }
+
         // The port has the same place in an IPv4 address.
         let is_ip = [libc::AF_INET, libc::AF_INET6].contains(&i32::from(address.sin6_family));
         is_ip && dtt_core::is_own_port(u16::from_be(address.sin6_port))

@@ -84,14 +84,13 @@ impl Listening {
     }
 
     fn new(topic: u64, bell: Arc<Bell>, events: Owned<Events>) -> Arc<Self> {
-        let (stopped, running, done) = (AtomicBool::new(false), AtomicBool::new(false), Mutex::new(false));
         Arc::new(Self {
             topic,
             bell,
             events: Mutex::new(Some(events)),
-            stopped,
-            running,
-            done,
+            stopped: AtomicBool::new(false),
+            running: AtomicBool::new(false),
+            done: Mutex::new(false),
             is_done: Condvar::new(),
         })
     }
@@ -232,7 +231,9 @@ impl<L: Listener> Turn<L> {
     fn call(&mut self) {
         // Before the check for a stop: a close that has stopped the calls and sees none running knows that none begins.
         self.done.0.running.store(!self.batch.is_empty(), Ordering::SeqCst);
-        while let (Some(event), Some(listener)) = (self.batch.pop_front(), &mut self.listener) {
+        while let Some(event) = self.batch.pop_front()
+            && let Some(listener) = &mut self.listener
+        {
             if self.done.0.is_stopped() {
                 break;
             }
@@ -310,7 +311,8 @@ impl Listeners {
     }
 
     fn wait(&self, deadline: Instant, is_meant: impl Fn(u64) -> bool) -> Result {
-        let (listening, answering) = (alive(&self.listening), alive(&self.answering));
+        let listening = alive(&self.listening);
+        let answering = alive(&self.answering);
         let listening = listening.iter().filter(|one| is_meant(one.topic)).map(|one| &**one as &dyn Callback);
         let answering = answering.iter().filter(|one| is_meant(one.topic)).map(|one| &**one as &dyn Callback);
         wait_for(&listening.chain(answering).collect::<Vec<_>>(), deadline)

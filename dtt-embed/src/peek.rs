@@ -67,7 +67,10 @@ pub async fn peek(
     if is_v2 && !is_member {
         return Err(argument("secret", "a version 2 topic cannot be found without it"));
     }
-    let (keys, dht, mut slots) = (Keys::of(place, is_v2, rotation).await?, Dht::new(&dht), Vec::new());
+
+    let keys = Keys::of(place, is_v2, rotation).await?;
+    let dht = Dht::new(&dht);
+    let mut slots = Vec::new();
     for (slot, unix_seconds) in keys.slots(minutes) {
         slots.push(keys.look(&dht, slot, unix_seconds, is_member).await?);
     }
@@ -121,19 +124,25 @@ impl Keys {
         let (minute, key, salt, open): (_, _, _, Open<'_>) = match self {
             Self::V1(keys) => {
                 let keys = derived(|| keys.minute(slot))?;
-                let (key, salt) = (keys.slot().signing_key().verifying_key(), keys.slot().salt().to_vec());
+                let key = keys.slot().signing_key().verifying_key();
+                let salt = keys.slot().salt().to_vec();
                 (slot, key, Some(salt), Box::new(move |value| keys.open(value)))
             }
             Self::V2(keys) => {
                 let keys = derived(|| keys.period(Period::from_number(slot)))?;
-                let (minute, key) = (keys.period().minute(), keys.slot().signing_key().verifying_key());
+                let minute = keys.period().minute();
+                let key = keys.slot().signing_key().verifying_key();
                 (minute, key, None, Box::new(move |value| keys.open(value, unix_seconds)))
             }
         };
+
         let items = dht.get(key, salt, None).await?;
-        let open = |value: &[u8]| match is_member {
-            true => open(value).map_err(|error| error.to_string()).and_then(|record| Opened::of(&record)),
-            false => Err("the secret was not given".to_owned()),
+        let open = |value: &[u8]| {
+            if !is_member {
+                return Err("the secret was not given".to_owned());
+            }
+            let record = open(value).map_err(|error| error.to_string())?;
+            Opened::of(&record)
         };
         let values = items.iter().map(|item| Value { size: item.value().len(), record: open(item.value()) }).collect();
         Ok(Slot { minute, values })

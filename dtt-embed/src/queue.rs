@@ -204,6 +204,7 @@ impl Queue {
         if self.bell.has_descriptor() {
             return Err(Error::HasDescriptor);
         }
+
         match std::mem::replace(&mut state.source, Source::Closed) {
             Source::Reading(events) => match self.listeners.add(self.topic, self.bell.clone(), events) {
                 Ok(listening) => {

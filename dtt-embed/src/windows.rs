@@ -21,7 +21,8 @@ pub(crate) mod descriptor {
 
     impl Descriptor {
         pub(crate) fn open() -> Result<Self> {
-            let (resets_by_hand, is_signaled) = (1, 0);
+            let resets_by_hand = 1;
+            let is_signaled = 0;
             // SAFETY: it needs neither a security descriptor nor a name.
             let handle = unsafe { CreateEventW(null(), resets_by_hand, is_signaled, null()) };
             if handle.is_null() {
