@@ -1,4 +1,4 @@
-//! What differs in gossip between public and private topics. It is chosen once, at subscription.
+//! What differs in gossip between topics of protocol versions 1 and 2. It is chosen once, at subscription.
 
 use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
@@ -20,8 +20,8 @@ pub(super) enum Access {
 }
 
 impl Access {
-    pub(super) fn new(private: Option<&V2Topic>) -> Self {
-        private.map_or(Self::V1, |private| Self::V2(private.auth.clone()))
+    pub(super) fn new(v2: Option<&V2Topic>) -> Self {
+        v2.map_or(Self::V1, |v2| Self::V2(v2.auth.clone()))
     }
 
     pub(super) fn auth(&self) -> Option<&StreamAuth> {
@@ -40,7 +40,7 @@ impl Access {
         Some(self.auth()?.admission()?.permit(peer, direction))
     }
 
-    /// Distinguishes the joins of one private topic.
+    /// Distinguishes the joins of one v2 topic.
     pub(super) fn id(&self) -> Option<u64> {
         self.auth().map(StreamAuth::number)
     }
@@ -59,12 +59,12 @@ impl Access {
         self.auth().is_some_and(StreamAuth::repairs)
     }
 
-    /// Only private topics push payloads.
+    /// Only v2 topics push payloads.
     pub(super) fn max_frame(&self, max_message_size: usize) -> usize {
         max_message_size + if self.is_v2() { MAX_PUSH } else { 0 }
     }
 
-    /// Only the members of a private topic forward tunnels.
+    /// Only the members of a v2 topic forward tunnels.
     pub(super) async fn connect(&self, peers: &Peers, peer: EndpointId) -> Option<Established> {
         match self {
             Self::V1 => peers.connect(peer).await,

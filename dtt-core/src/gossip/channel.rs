@@ -72,7 +72,7 @@ pub(crate) enum Instruction {
 pub(crate) struct Inbox {
     pub(super) controls: mpsc::UnboundedReceiver<Instruction>,
     pub(super) broadcasts: mpsc::Receiver<Broadcast>,
-    /// The epoch of a private topic that has had a neighbor, and since when it is the current one.
+    /// The epoch of a v2 topic that has had a neighbor, and since when it is the current one.
     pub(super) epoch: watch::Sender<Option<(Epoch, Instant)>>,
     pub(super) neighborhood: watch::Sender<Neighborhood>,
 }

@@ -152,11 +152,13 @@ impl GossipDriver {
     ) -> (Self, Sender) {
         let (sender, inbox) = Sender::new();
         let config = common.swarm.clone();
+
         let mut timers = Timers::new();
         timers.insert(Instant::now() + timers::CLEANUP_INTERVAL, Due::Cleanup);
         if access.is_v2() {
             timers.insert(Instant::now() + timers::PROOF_CHECK_INTERVAL, Due::ProofCheck);
         }
+
         let own_data = peer_data::encode(own, policy, common.max_message_size);
         let swarm = Swarm::new(common.peers.endpoint().id(), own_data, config, random::any());
         let driver = Self {
@@ -232,7 +234,10 @@ impl GossipDriver {
         match control {
             Instruction::Subscribe(id, events, validator) => {
                 self.batch.set_validator(validator);
-                self.links.values_mut().for_each(|link| link.flow = Flow::default());
+                for link in self.links.values_mut() {
+                    link.flow = Flow::default();
+                }
+
                 // A new reader starts with the current neighbors.
                 let present = self.neighbors.iter().map(|peer| api::Event::NeighborUp(*peer));
                 self.readers.add(id, events, present);
@@ -266,6 +271,7 @@ impl GossipDriver {
             return false;
         }
         while self.overlay_clock.poll(cx).is_ready() {}
+
         let mut progressed = false;
         while let Poll::Ready(due) = self.timers.poll(cx) {
             progressed = true;
@@ -295,7 +301,7 @@ impl GossipDriver {
     }
 
     fn receive_from(&mut self, incoming: Incoming) {
-        let (peer, connection) = (incoming.peer, incoming.connection);
+        let Incoming { peer, connection, .. } = incoming;
         let max_message_size = self.common.max_message_size;
         self.readable.insert(peer);
         if !self.link(peer).receive_from(incoming, max_message_size) {
@@ -305,10 +311,11 @@ impl GossipDriver {
 
     /// Reads messages from the peers, round-robin.
     fn poll_messages(&mut self, cx: &mut Context<'_>) -> bool {
-        let (mut progressed, mut left) = (false, MESSAGES_PER_ROUND);
+        let mut progressed = false;
+        let mut left = MESSAGES_PER_ROUND;
         let later = self.readable.iter().copied().filter(|peer| Some(*peer) > self.last);
-        let order: Vec<EndpointId> =
-            later.chain(self.readable.iter().copied().filter(|peer| Some(*peer) <= self.last)).collect();
+        let earlier = self.readable.iter().copied().filter(|peer| Some(*peer) <= self.last);
+        let order: Vec<EndpointId> = later.chain(earlier).collect();
         let mut congested = self.congested_neighbors();
         let received_bytes = self.inbox.neighborhood.borrow().received_bytes.clone();
 
@@ -326,7 +333,9 @@ impl GossipDriver {
                     self.note_arriving(peer);
                     break;
                 };
-                (progressed, self.last) = (true, Some(peer));
+
+                progressed = true;
+                self.last = Some(peer);
                 if let Some(received) = self.batch.push(peer, message, &self.tree) {
                     left -= 1;
                     self.receive(received, cx);
@@ -334,9 +343,12 @@ impl GossipDriver {
                 }
             }
         }
+
         if let Poll::Ready(passed) = self.batch.poll(cx) {
             progressed = true;
-            passed.into_iter().for_each(|received| self.receive(received, cx));
+            for received in passed {
+                self.receive(received, cx);
+            }
         }
         progressed
     }
@@ -390,9 +402,11 @@ impl GossipDriver {
     /// Writes the send queues, and drops unreachable peers. Returns whether there was progress.
     fn poll_links(&mut self) -> bool {
         let queued = |links: &ActiveMap<EndpointId, Link>| links.active().map(|(_, link)| link.queued()).sum::<usize>();
-        let (before, mut progressed) = (queued(&self.links), false);
+        let before = queued(&self.links);
+        let mut progressed = false;
         // On leaving, all pending broadcasts move into the links, which may exceed their limit until the deadline.
         let is_leaving = self.leaving.is_some();
+
         // The loss of one peer may give others something to send.
         loop {
             let peers = &self.common.peers;
@@ -409,9 +423,13 @@ impl GossipDriver {
             if lost.is_empty() {
                 break;
             }
+
             progressed = true;
-            lost.into_iter().for_each(|peer| self.disconnect(peer));
+            for peer in lost {
+                self.disconnect(peer);
+            }
         }
+
         let unused = self.links.active().filter(|(peer, link)| link.is_unused() && !self.neighbors.contains(*peer));
         for peer in Vec::from_iter(unused.map(|(peer, _)| *peer)) {
             self.links.remove(&peer);
@@ -447,6 +465,7 @@ impl GossipDriver {
                     continue;
                 }
             };
+
             match event {
                 OutEvent::SendMessage(to, message) => self.send_membership(to, message, None),
                 OutEvent::EmitEvent(event) => {
@@ -471,12 +490,20 @@ impl GossipDriver {
                 }
                 OutEvent::PeerData(peer, data) => {
                     let (address, hints) = peer_data::decode(peer, &data);
-                    address.into_iter().for_each(|address| self.common.addresses.learn_second_hand(address));
+                    if let Some(address) = address {
+                        self.common.addresses.learn_second_hand(address);
+                    }
                     self.remember(peer, hints);
                 }
             }
         }
+
         // A new neighbor first gets the message that makes this node its neighbor.
+        self.add_to_tree(new);
+        self.publish_overlay_state();
+    }
+
+    fn add_to_tree(&mut self, mut new: Vec<EndpointId>) {
         new.retain(|peer| self.neighbors.contains(peer));
         new.dedup();
         for peer in new {
@@ -487,6 +514,9 @@ impl GossipDriver {
                 self.send_epoch(peer);
             }
         }
+    }
+
+    fn publish_overlay_state(&self) {
         let state = (self.overlay.must_forward(), self.overlay.is_refused());
         self.inbox.neighborhood.send_if_modified(|it| {
             let before = (it.must_forward, it.is_refused);
@@ -514,7 +544,9 @@ impl GossipDriver {
             return;
         };
         self.common.peers.note_sending();
-        let (broadcasts, link) = (self.broadcasts, self.link(to));
+
+        let broadcasts = self.broadcasts;
+        let link = self.link(to);
         match message {
             // The peer can request a retransmission, except of a message to neighbors only.
             Message::Tree(Tree::Gossip(Gossip { scope: Scope::Swarm(_), .. })) if link.skips() => {
@@ -549,6 +581,7 @@ impl GossipDriver {
 
     fn emit(&mut self, event: Event<EndpointId>) {
         self.overlay_clock.note_activity();
+
         match &event {
             Event::NeighborUp(peer) if self.neighbors.insert(*peer) => {
                 self.common.usage.add(*peer);
@@ -574,6 +607,7 @@ impl GossipDriver {
             }
             _ => {}
         }
+
         self.readers.publish(&event.into());
     }
 }
@@ -581,6 +615,8 @@ impl GossipDriver {
 /// Releases the neighbors however the task ends, including a runtime shutdown.
 impl Drop for GossipDriver {
     fn drop(&mut self) {
-        self.neighbors.iter().for_each(|peer| self.common.usage.remove(peer));
+        for peer in &self.neighbors {
+            self.common.usage.remove(peer);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! How the messages of a topic are framed on a stream, in the format of iroh-gossip 0.101.
 //!
 //! A stream carries one topic in one direction. It is a sequence of frames: a length (4 bytes, big-endian), and that many bytes in
-//! [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a private topic has in its place
+//! [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a v2 topic has in its place
 //! (`access.rs`). Each further frame is a message.
 
 use bytes::{Bytes, BytesMut};
@@ -51,7 +51,7 @@ pub(crate) struct Incoming {
     /// Its first frame, and the topic once that is identified.
     pub(crate) header: Header,
     pub(crate) topic: Option<TopicId>,
-    /// The period of the proof, if the topic is private.
+    /// The period of the proof, on a v2 topic.
     pub(crate) period: Option<Period>,
     pub(crate) proofs: Proofs,
     pub(crate) frames: Frames,

@@ -54,7 +54,7 @@ enum SendState {
 pub(super) struct Link {
     topic: TopicId,
     access: Access,
-    /// The period of the stream's proof, if the topic is private, and whether another stream has to follow.
+    /// The period of the stream's proof, on a v2 topic, and whether another stream has to follow.
     period: Option<Period>,
     renews: bool,
     /// The last period for which the peer has proven that it is a member, and since when that proof has been expired.
@@ -151,7 +151,8 @@ impl Link {
         self.is_last = false;
         self.blocked_since.get_or_insert_with(Instant::now);
         if self.queued >= MAX_OWN_BYTES && !self.lags() && self.congested_since.is_none() {
-            (self.congested_since, self.taken) = (Some(Instant::now()), 0);
+            self.congested_since = Some(Instant::now());
+            self.taken = 0;
         }
     }
 
@@ -172,13 +173,16 @@ impl Link {
 
     fn connect(&mut self, peers: &Peers) {
         self.drop_stream();
-        let (peers, peer, access) = (peers.clone(), self.peer, self.access.clone());
+        let peers = peers.clone();
+        let peer = self.peer;
+        let access = self.access.clone();
         self.state = SendState::Connecting(async move { access.connect(&peers, peer).await }.boxed());
     }
 
     /// Finishes the stream once the queue is drained.
     pub(super) fn finish(&mut self) {
-        (self.is_last, self.renews) = (true, false);
+        self.is_last = true;
+        self.renews = false;
     }
 
     /// Begins another stream after the present message, if the proof of this one is of another period: an earlier one, or a later
@@ -258,7 +262,8 @@ impl Link {
         let is_slow = is_congested
             && (self.taken < MIN_PROGRESS_BYTES || (self.taken < MAX_FORWARDED_BYTES && !self.can_forward()));
         if is_congested {
-            (self.congested_since, self.taken) = (Some(Instant::now()), 0);
+            self.congested_since = Some(Instant::now());
+            self.taken = 0;
         }
         is_slow || is_long(self.blocked_since)
     }
@@ -306,7 +311,10 @@ impl Link {
     pub(super) fn reset(&mut self) {
         self.queue.clear();
         self.last_skipped = None;
-        (self.queued, self.forwarded, self.blocked_since, self.congested_since) = (0, 0, None, None);
+        self.queued = 0;
+        self.forwarded = 0;
+        self.blocked_since = None;
+        self.congested_since = None;
         self.drop_stream();
         self.refusals = 0;
     }
@@ -319,6 +327,7 @@ impl Link {
         {
             self.incoming.clear();
         }
+
         let mut at = 0;
         while at < self.incoming.len() {
             let incoming = &mut self.incoming[at];
@@ -327,6 +336,7 @@ impl Link {
                 Some(first) => Poll::Ready(Some(Ok(first))),
                 None => poll_frame(&mut incoming.frames, Some(received), cx),
             };
+
             match next {
                 Poll::Ready(Some(Ok(frame))) => match frame::decode(&frame, max_message_size) {
                     Some(message) => return Poll::Ready(message),
@@ -366,6 +376,7 @@ impl Link {
             {
                 return Poll::Ready(());
             }
+
             match &mut self.state {
                 SendState::None if self.queue.is_empty() => return Poll::Pending,
                 SendState::None => self.connect(peers),
@@ -409,6 +420,7 @@ impl Link {
             {
                 return Poll::Ready(Err(WriteError::Stopped));
             }
+
             if self.header.is_empty() && self.message.is_empty() {
                 if self.renews {
                     break;
@@ -419,16 +431,20 @@ impl Link {
                     None => return Poll::Pending,
                 }
             }
+
             let is_message = self.header.is_empty();
             let part = if is_message { &mut self.message } else { &mut self.header };
             let written = ready!(stream.poll_write(cx, part))?;
             part.advance(written);
             self.taken += written;
             self.refusals = 0;
+
             if is_message && self.message.is_empty() {
                 let (sent, is_forwarded) = self.queue.pop_front().unwrap_or_default();
                 self.queued -= sent.len();
-                self.forwarded -= if is_forwarded { sent.len() } else { 0 };
+                if is_forwarded {
+                    self.forwarded -= sent.len();
+                }
                 if let Some(last) = self.last_skipped.take() {
                     self.queued += last.len();
                     self.queue.push_back((last, false));
@@ -438,6 +454,7 @@ impl Link {
             // A header alone makes nobody wait.
             self.blocked_since = (self.queued > 0).then(Instant::now);
         }
+
         if let SendState::Open(mut stream) = std::mem::replace(&mut self.state, SendState::None) {
             self.state = SendState::Ended(stream.finish());
         }
@@ -458,9 +475,9 @@ impl Link {
         self.refusals += 1;
         let established = peers.connection_to(&self.peer).filter(|_| self.refusals < MAX_REFUSALS);
         self.drop_stream();
-        let reopens = established.is_some();
-        established.into_iter().for_each(|established| self.open(established, peers));
-        reopens
+        let Some(established) = established else { return false };
+        self.open(established, peers);
+        true
     }
 
     fn open(&mut self, established: Established, peers: &Peers) {
@@ -468,17 +485,22 @@ impl Link {
         self.ended = Some(established.ended().boxed());
         self.write_permit = self.access.permit(self.peer, Direction::Write);
         self.renews = false;
+
         let Some((header, period)) = self.access.header(&self.topic, &connection, peers) else {
             self.state = SendState::Broken;
             return;
         };
-        (self.header, self.message, self.period) = (framed(&header), Bytes::new(), period);
+        self.header = framed(&header);
+        self.message = Bytes::new();
+        self.period = period;
+
         let stream = async move { connection.open_uni().await };
         self.state = SendState::Opening(stream.boxed());
     }
 
     fn drop_stream(&mut self) {
-        (self.state, self.ended) = (SendState::None, None);
+        self.state = SendState::None;
+        self.ended = None;
     }
 }
 

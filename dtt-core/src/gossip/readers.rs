@@ -41,7 +41,9 @@ impl Readers {
     }
 
     pub(super) fn publish(&mut self, event: &Event) {
-        self.0.iter_mut().for_each(|reader| reader.waiting.push_back(event.clone()));
+        for reader in &mut self.0 {
+            reader.waiting.push_back(event.clone());
+        }
     }
 
     /// Moves queued events into the channels that have capacity.

@@ -98,16 +98,16 @@ impl Gossip {
         &self,
         topic: TopicId,
         policy: AddressHints,
-        private: Option<(&V2Topic, Arc<dyn Validator>)>,
+        v2: Option<(&V2Topic, Arc<dyn Validator>)>,
     ) -> Result<(Sender, Subscription)> {
         let Inner { common, drivers, runtime } = &*self.0;
         if common.token.is_cancelled() {
             return Err(Error::Closed("the node"));
         }
         let (id, events, receiver) = Subscription::channel(EVENT_CAPACITY);
-        let (private, validator) = private.unzip();
+        let (v2, validator) = v2.unzip();
         let subscribe = Instruction::Subscribe(id, events, validator);
-        let sender = common.topics.send_or_open(topic, private, subscribe, |access, own_address| {
+        let sender = common.topics.send_or_open(topic, v2, subscribe, |access, own_address| {
             let (driver, sender) = GossipDriver::new(topic, access, own_address, policy, common.clone());
             runtime.spawn(drivers.track_future(driver.run().in_current_span()));
             sender
@@ -124,14 +124,17 @@ impl Gossip {
 
     /// Adds a member's encoded addresses to the address book.
     pub(crate) fn learn(&self, peer: EndpointId, address: &[u8]) {
-        let address = peer_data::decode_address(peer, address);
-        address.into_iter().for_each(|address| self.0.common.addresses.learn_second_hand(address));
+        if let Some(address) = peer_data::decode_address(peer, address) {
+            self.0.common.addresses.learn_second_hand(address);
+        }
     }
 
     /// Like [`Gossip::learn`], but beside the known addresses, which may be those of a process that has ended.
     pub(crate) fn may_be_at(&self, peer: EndpointId, address: Vec<u8>) {
         let (address, _) = peer_data::decode(peer, &PeerData::new(address));
-        address.into_iter().for_each(|address| self.0.common.addresses.may_be_at(address));
+        if let Some(address) = address {
+            self.0.common.addresses.may_be_at(address);
+        }
     }
 
     /// Waits until the topics have left, after the token was canceled. Each of them has a limit for that.
@@ -155,8 +158,10 @@ impl Gossip {
 
     /// Hands the streams of a connection to their topics until it ends.
     async fn serve(self, established: Established) {
-        let (connection, number) = (established.connection.clone(), established.number);
+        let connection = established.connection.clone();
+        let number = established.number;
         let peers = &self.0.common.peers;
+
         let hints = self.take_hints(&connection);
         let proofs = Proofs::new(&connection);
         let streams = async {
@@ -167,15 +172,22 @@ impl Gossip {
             }
         };
         let topics = self.0.common.topics.clone();
-        let requests =
-            serve_control(peers, Arc::new(move |header, proofs| topics.private(header, proofs)), &established, &proofs);
+        let requests = serve_control(
+            peers,
+            Arc::new(move |header, proofs| topics.v2_topic_of(header, proofs)),
+            &established,
+            &proofs,
+        );
         tokio::join!(streams, requests, hints);
+
         tracing::debug!(target: "dtt::node", reason = ?connection.close_reason(), "a connection has ended");
         let older = peers.remove(&connection, number);
         if connection.close_reason() == Some(Closed::ByPeer(Bytes::from_static(NO_ANSWER))) {
             // The peer is back with its key, and we took it for its predecessor: the older connections are those of the
             // predecessor.
-            older.iter().for_each(|other| peers.close_dead(other));
+            for other in &older {
+                peers.close_dead(other);
+            }
         }
     }
 
@@ -217,6 +229,7 @@ impl Gossip {
             }
         };
         let Ok(header) = header.as_ref().try_into() else { return false };
+
         let proofs = proofs.clone();
         let incoming = Incoming {
             peer,

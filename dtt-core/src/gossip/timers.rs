@@ -20,7 +20,7 @@ pub(super) const PUSH_TIME_PER_BYTE: Duration = Duration::from_micros(10);
 pub(super) const GRAFT_PERIOD: Duration = Duration::from_secs(30);
 /// How long its id is kept, to recognize duplicates. In protocol version 1, a program may publish the same bytes again after this time.
 pub(super) const DUPLICATE_PERIOD: Duration = Duration::from_secs(90);
-/// The same on a private topic, where no two messages are equal. A slow link delays a copy by minutes. If that copy counted as new, it
+/// The same on a v2 topic, where no two messages are equal. A slow link delays a copy by minutes. If that copy counted as new, it
 /// would be forwarded across the slow link again, without end.
 pub(super) const V2_DUPLICATE_PERIOD: Duration = Duration::from_secs(600);
 
@@ -58,7 +58,7 @@ pub(super) const CLEANUP_INTERVAL: Duration = Duration::from_secs(60);
 
 // Proofs of membership
 
-/// How often a private topic checks whether a new period has begun.
+/// How often a v2 topic checks whether a new period has begun.
 pub(super) const PROOF_CHECK_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 60_000 });
 /// How long a peer may take to renew an expired proof. System sleep does not count, so two processes that wake together can renew first.
 pub(super) const PROOF_GRACE_PERIOD: Duration = Duration::from_secs(if cfg!(test) { 5 } else { 120 });

@@ -31,7 +31,7 @@ pub(super) struct Topics {
 
 struct Inner {
     open: HashMap<TopicId, Open>,
-    /// The private topics in the order in which they were opened, and how many there were before the first of them.
+    /// The v2 topics in the order in which they were opened, and how many there were before the first of them.
     auths: Vec<(TopicId, StreamAuth)>,
     earlier: u64,
     /// The addresses that are advertised to peers.
@@ -41,7 +41,7 @@ struct Inner {
 struct Open {
     sender: Sender,
     access: Access,
-    /// The control handlers of a private topic.
+    /// The control handlers of a v2 topic.
     handlers: Option<Arc<Handlers>>,
 }
 
@@ -56,13 +56,13 @@ impl Topics {
     pub(super) fn send_or_open(
         &self,
         topic: TopicId,
-        private: Option<&V2Topic>,
+        v2: Option<&V2Topic>,
         control: Instruction,
         open: impl FnOnce(Access, &EndpointAddr) -> Sender,
     ) -> Sender {
         let mut inner = self.lock();
         // A driver that panicked has not removed its entry. One that is about to leave cannot be reused with another rotation.
-        let access = Access::new(private);
+        let access = Access::new(v2);
         if inner.open.get(&topic).is_some_and(|open| open.sender.is_closed() || !open.access.has_same_keys(&access)) {
             inner.forget(&topic);
         }
@@ -71,7 +71,7 @@ impl Topics {
             auths.extend(access.auth().map(|auth| (topic, auth.clone())));
             Open { sender: open(access.clone(), own_address), access, handlers: None }
         });
-        open.handlers = private.map(|private| private.handlers.clone());
+        open.handlers = v2.map(|v2| v2.handlers.clone());
         open.sender.control(control);
         open.sender.clone()
     }
@@ -90,15 +90,15 @@ impl Topics {
         is_open(&topic, Some(auth)).then_some((topic, Some(period)))
     }
 
-    /// The private topic to which a control stream belongs.
-    pub(super) fn private(&self, header: &Header, proofs: &Proofs) -> Option<V2Topic> {
+    /// The v2 topic to which a control stream belongs.
+    pub(super) fn v2_topic_of(&self, header: &Header, proofs: &Proofs) -> Option<V2Topic> {
         let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.auths_since(since))?;
         let inner = self.lock();
         let open = inner.open.get(&proven.topic).filter(|open| open.access.id() == Some(proven.auth))?;
         Some(V2Topic { auth: open.access.auth()?.clone(), handlers: open.handlers.clone()? })
     }
 
-    /// The private topics that were opened since this many were, and how many there are by now.
+    /// The v2 topics that were opened since this many were, and how many there are by now.
     fn auths_since(&self, since: u64) -> (u64, Vec<StreamAuth>) {
         let inner = self.lock();
         let skip = usize::try_from(since.saturating_sub(inner.earlier)).unwrap_or(usize::MAX).min(inner.auths.len());
@@ -119,13 +119,17 @@ impl Topics {
     /// Sends this node's addresses to every topic.
     pub(super) fn publish_own_address(&self, address: EndpointAddr) {
         let mut inner = self.lock();
-        inner.open.values().for_each(|open| open.sender.control(Instruction::OwnAddress(address.clone())));
+        for open in inner.open.values() {
+            open.sender.control(Instruction::OwnAddress(address.clone()));
+        }
         inner.own_address = address;
     }
 
     /// Sends a verdict of the failure detector to every topic.
     pub(super) fn publish_verdict(&self, verdict: Verdict) {
-        self.lock().open.values().for_each(|open| open.sender.control(Instruction::Verdict(verdict)));
+        for open in self.lock().open.values() {
+            open.sender.control(Instruction::Verdict(verdict));
+        }
     }
 
     /// Gives a stream to its topic. If this node is no member of the topic, messages on the stream are not for it. The
@@ -145,7 +149,8 @@ impl Topics {
         if incoming.topic.is_none()
             && let Some((topic, period)) = self.topic_of(&incoming)
         {
-            (incoming.topic, incoming.period) = (Some(topic), period);
+            incoming.topic = Some(topic);
+            incoming.period = period;
         }
         let open = incoming.topic.and_then(|topic| {
             let inner = self.lock();

@@ -79,7 +79,8 @@ pub(super) struct Batch {
 impl Batch {
     /// A topic may be reopened with other options, so a validation in progress starts over.
     pub(super) fn set_validator(&mut self, validator: Option<Arc<dyn Validator>>) {
-        (self.validator, self.running) = (validator, None);
+        self.validator = validator;
+        self.running = None;
     }
 
     pub(super) fn has_capacity(&self) -> bool {
@@ -88,7 +89,9 @@ impl Batch {
 
     /// Adds a message, or returns it if it has nothing to wait for.
     pub(super) fn push(&mut self, from: EndpointId, message: Message, tree: &Plumtree<EndpointId>) -> Option<Received> {
-        let (mut candidate, mut is_duplicate, mut bytes) = (None, false, 0);
+        let mut candidate = None;
+        let mut is_duplicate = false;
+        let mut bytes = 0;
         if self.validator.is_some()
             && let Message::Tree(inner @ (Tree::Gossip(gossip) | Tree::Push(gossip))) = &message
         {
@@ -101,10 +104,13 @@ impl Batch {
             };
             is_duplicate =
                 tree.has_seen(inner) || gossip.scope != Scope::Neighbors && self.messages.iter().any(is_copy);
-            let (scope, payload) = (frame::delivery_scope(gossip.scope), content.slice(envelope.len()..));
+
+            let scope = frame::delivery_scope(gossip.scope);
+            let payload = content.slice(envelope.len()..);
             candidate = (!is_duplicate).then_some(Candidate { from, scope, envelope, payload });
             bytes = content.len();
         }
+
         let received = Received { from, message, is_duplicate };
         if candidate.is_none() && self.messages.is_empty() {
             return Some(received);
@@ -122,7 +128,9 @@ impl Batch {
         let candidates = self.messages.iter().filter_map(|(_, candidate)| candidate.clone());
         let running = self.running.get_or_insert_with(|| validator.clone().validate(candidates.collect()));
         let mut results = ready!(running.poll_unpin(cx)).into_iter();
-        (self.running, self.bytes) = (None, 0);
+
+        self.running = None;
+        self.bytes = 0;
         let passed = std::mem::take(&mut self.messages).into_iter().filter_map(|(received, candidate)| {
             let validity = if candidate.is_some() { results.next()? } else { Validity::Valid };
             let message = match (validity, received.message) {

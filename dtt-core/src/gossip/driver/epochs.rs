@@ -38,7 +38,9 @@ impl GossipDriver {
 
     /// If several members do this, the highest random number wins, and the counter rises once.
     pub(super) fn end_epoch(&mut self, epoch: Epoch) {
-        epoch.next(random::any()).into_iter().for_each(|next| self.adopt_epoch(next, None));
+        if let Some(next) = epoch.next(random::any()) {
+            self.adopt_epoch(next, None);
+        }
     }
 
     fn adopt_epoch(&mut self, epoch: Epoch, from: Option<EndpointId>) {
@@ -49,7 +51,9 @@ impl GossipDriver {
                 .iter()
                 .map(|(peer, _)| *peer)
                 .filter(|peer| self.neighbors.contains(peer) && Some(*peer) != from);
-            others.collect::<Vec<_>>().into_iter().for_each(|peer| self.send_epoch(peer));
+            for peer in others.collect::<Vec<_>>() {
+                self.send_epoch(peer);
+            }
         }
     }
 }

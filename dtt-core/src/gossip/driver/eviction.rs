@@ -84,7 +84,10 @@ impl GossipDriver {
     /// The keys of the proofs change each period. Reopens this node's streams, and evicts peers that have not reopened theirs in time.
     pub(super) fn renew_proofs(&mut self) {
         let now = self.common.peers.unix_seconds();
-        self.links.values_mut().for_each(|link| link.renew(now));
+        for link in self.links.values_mut() {
+            link.renew(now);
+        }
+
         let former = self.links.iter_mut().filter_map(|(peer, link)| link.is_unproven(now).then_some(*peer));
         for peer in former.collect::<Vec<_>>() {
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer no longer proves that it is a member");

@@ -38,7 +38,9 @@ impl GossipDriver {
         if !self.readers.is_empty() {
             return false;
         }
-        let (mut controls, waiting) = (Vec::new(), &mut self.inbox.controls);
+
+        let mut controls = Vec::new();
+        let waiting = &mut self.inbox.controls;
         let forgotten = self.common.topics.forget(&self.topic, &self.access, || {
             controls.extend(std::iter::from_fn(|| waiting.try_recv().ok()));
             controls.iter().any(|control| matches!(control, Instruction::Subscribe(..)))
@@ -46,7 +48,10 @@ impl GossipDriver {
         if forgotten {
             self.leaving = Some(Timer::after(timers::LEAVE_IDLE_TIMEOUT));
         }
-        controls.into_iter().for_each(|control| self.control(control));
+
+        for control in controls {
+            self.control(control);
+        }
         forgotten
     }
 
@@ -57,6 +62,7 @@ impl GossipDriver {
         while let Ok(broadcast) = self.inbox.broadcasts.try_recv() {
             self.broadcast(broadcast);
         }
+
         self.has_quit = true;
         // A `Join` in it would make a new neighbor.
         self.batch = Default::default();
@@ -68,11 +74,14 @@ impl GossipDriver {
         for peer in std::mem::take(&mut self.neighbors) {
             self.common.usage.remove(&peer);
         }
+
         let topics = &self.common.topics;
         for link in self.links.values_mut() {
             link.is_leaving = true;
             link.finish();
-            link.take_incoming().into_iter().for_each(|incoming| topics.dispatch(incoming));
+            for incoming in link.take_incoming() {
+                topics.dispatch(incoming);
+            }
         }
         self.unsent = self.unsent();
     }
@@ -87,12 +96,15 @@ impl GossipDriver {
             if limit.poll_unpin(cx).is_pending() {
                 return false;
             }
-            let (now, unsent) = (self.acknowledged(), self.unsent());
+
+            let acknowledged = self.acknowledged();
+            let unsent = self.unsent();
             let more = match &mut self.closes {
                 Some((since, taken))
-                    if now > *taken && since.elapsed() < timers::LEAVE_IDLE_TIMEOUT.max(self.common.close_timeout) =>
+                    if acknowledged > *taken
+                        && since.elapsed() < timers::LEAVE_IDLE_TIMEOUT.max(self.common.close_timeout) =>
                 {
-                    *taken = now;
+                    *taken = acknowledged;
                     timers::CLOSE_IDLE_TIMEOUT
                 }
                 None if unsent < std::mem::replace(&mut self.unsent, unsent) => timers::LEAVE_IDLE_TIMEOUT,

@@ -39,11 +39,14 @@ impl<P: PeerIdentity> Swarm<P> {
         let is_timer = matches!(event, InEvent::TimerExpired(_));
         let is_shuffle = matches!(received, Some(SwarmMessage::Shuffle { .. }));
         let mut outputs = self.step(event, now);
+
         if outputs.iter().any(|it| matches!(it, OutEvent::EmitEvent(Event::NeighborUp(_) | Event::NeighborDown(_)))) {
             self.stability = Stability::default();
         }
-        let unchanged = now.saturating_duration_since(*self.stability.changed_at.get_or_insert(now));
+        let changed_at = *self.stability.changed_at.get_or_insert(now);
+        let unchanged = now.saturating_duration_since(changed_at);
         let is_settled = self.is_settled(now);
+
         // `self.neighbors` does not have it yet. A `Neighbor` to it is an answer, and no request.
         let accepted = outputs.iter().find_map(|output| match output {
             OutEvent::EmitEvent(Event::NeighborUp(peer)) => Some(*peer),
@@ -52,6 +55,7 @@ impl<P: PeerIdentity> Swarm<P> {
         outputs.retain(|output| {
             let OutEvent::SendMessage(to, sent) = output else { return true };
             let Some(sent) = SwarmMessage::decode(sent) else { return true };
+
             if is_timer && matches!(sent, SwarmMessage::Shuffle { .. }) {
                 let is_due = self.stability.shuffle_at.is_none_or(|at| at <= now);
                 if is_due {
@@ -60,6 +64,7 @@ impl<P: PeerIdentity> Swarm<P> {
                 }
                 return is_due;
             }
+
             if self.is_neighbor(to) || accepted == Some(*to) {
                 return true;
             }

@@ -164,6 +164,7 @@ impl<P: PeerIdentity> Overlay<P> {
             }
             _ => {}
         }
+
         for output in self.swarm.handle(event, now) {
             match output {
                 OutEvent::DisconnectPeer(peer) if self.attached.contains_key(&peer) => {}
@@ -180,6 +181,7 @@ impl<P: PeerIdentity> Overlay<P> {
     pub(crate) fn receive(&mut self, from: P, message: Message<P>, theirs: Role, now: Instant) {
         let is_outside = self.role.is_some() && !self.swarm.is_neighbor(&from);
         let has_room = self.attached.len() < probe::limit("leaves", MAX_LEAVES) || self.attached.contains_key(&from);
+
         match (SwarmMessage::decode(&message).filter(|_| is_outside), theirs) {
             // The full member becomes this leaf's host.
             (Some(SwarmMessage::Join { .. }), _) if self.is_leaf() && theirs.is_full_member() => self.send_join(from),

@@ -97,7 +97,8 @@ struct NeighborRequest<P> {
 impl<P: PeerIdentity> Swarm<P> {
     /// A node without neighbors. `data` tells others how to reach it. `seed` decides the random choices.
     pub fn new(me: P, data: PeerData, config: Config, seed: [u8; 32]) -> Self {
-        let (mut rng, next) = (StdRng::from_seed(seed), Arc::new(AtomicU64::new(0)));
+        let mut rng = StdRng::from_seed(seed);
+        let next = Arc::new(AtomicU64::new(0));
         let steered = Steered { rng: StdRng::from_rng(&mut rng), next: next.clone() };
         let slots = config.membership.active_view_capacity;
         Self {
@@ -125,6 +126,7 @@ impl<P: PeerIdentity> Swarm<P> {
             self.data = data.clone();
         }
         self.note_loss(&event, received.as_ref());
+
         let is_list = matches!(received, Some(SwarmMessage::ShuffleReply { .. }));
         let mut replying_to = None;
         let mut sender = None;
@@ -145,9 +147,11 @@ impl<P: PeerIdentity> Swarm<P> {
                 self.next.store(draw(index, self.neighbors.len()), Ordering::Relaxed);
             }
         }
+
         let mut outputs = self.step_sparingly(event, received.as_ref(), now);
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, replying_to, now));
+
         self.stop_waiting_for_neighbors(now);
         if self.has_few_neighbors() {
             self.refill_active_view(&mut outputs, now);
@@ -155,6 +159,7 @@ impl<P: PeerIdentity> Swarm<P> {
         if let Some(neighbor) = replying_to {
             lower_priority_to(neighbor, &mut outputs);
         }
+
         if let Some((peer, _, Some(data))) = &sender
             && let Some(neighbor) = self.neighbors.iter_mut().find(|it| it.peer == *peer)
         {
@@ -297,7 +302,8 @@ impl<P: PeerIdentity> Swarm<P> {
     fn admit_peer_list(&mut self, now: Instant) -> bool {
         let (count, since) = &mut self.lists;
         if since.is_none_or(|since| now.saturating_duration_since(since) >= timers::PEER_LIST_WINDOW) {
-            (*count, *since) = (0, Some(now));
+            *count = 0;
+            *since = Some(now);
         }
         *count += 1;
         *count <= MAX_PEER_LISTS
@@ -313,8 +319,9 @@ impl<P: PeerIdentity> Swarm<P> {
 
     /// Records whether the failure detector suspects a neighbor.
     pub fn set_silent(&mut self, peer: &P, is_suspected: bool) {
-        let known = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == *peer);
-        known.into_iter().for_each(|neighbor| neighbor.is_suspected = is_suspected);
+        if let Some(neighbor) = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == *peer) {
+            neighbor.is_suspected = is_suspected;
+        }
     }
 
     /// Whether the active view has a free slot.

@@ -34,7 +34,7 @@ pub enum Message {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gossip {
     pub(super) id: Id,
-    /// On a private topic, an envelope.
+    /// On a v2 topic, an envelope.
     pub content: Bytes,
     /// How far it goes.
     pub scope: Scope,

@@ -106,7 +106,7 @@ impl<P: Copy + Eq> Missing<P> {
         self.queues.iter().filter_map(Queue::deadline).min()
     }
 
-    /// The next message whose time is over, with whom to ask and its round there.
+    /// Pops the next overdue graft: the announcing peer, the message id, and the announced round.
     pub(super) fn next_due(&mut self, now: Duration) -> Option<(P, Id, u16)> {
         loop {
             let due = self.queues.iter_mut().find(|queue| queue.deadline().is_some_and(|at| at <= now))?;

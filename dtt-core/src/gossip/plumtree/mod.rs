@@ -3,7 +3,7 @@
 //! A message is sent whole to the *eager* neighbors and announced to the *lazy* ones. A duplicate makes its link lazy (prune), and a
 //! message that was announced and does not come makes its link eager (graft). So the eager links become a spanning tree.
 //!
-//! On a private topic, neighbors that both can do so add two things:
+//! On a v2 topic, neighbors that both can do so add two things:
 //!
 //! - **A tree for each author.** It follows the quickest paths from that author. In a shared tree, authors that publish at the same time
 //!   prune each other's links, and most messages wait for a graft.
@@ -122,12 +122,14 @@ impl<P: Copy + Eq> Plumtree<P> {
         let Some(index) = self.neighbors.iter().position(|neighbor| neighbor.peer == peer) else { return };
         let others = !self.neighbors.remove(index).bit;
         for (_, Tree { lazy, used, pruned, parent }) in self.trees.iter_mut().flatten() {
-            [lazy, used, pruned, parent].into_iter().for_each(|set| *set &= others);
+            for set in [lazy, used, pruned, parent] {
+                *set &= others;
+            }
         }
         self.missing.forget(peer);
     }
 
-    /// Publishes to the whole swarm. On a private topic, its payload may follow a detached envelope.
+    /// Publishes to the whole swarm. On a v2 topic, its payload may follow a detached envelope.
     pub fn broadcast(&mut self, now: Duration, content: Bytes, out: &mut Vec<Output<P>>) {
         let announced = if self.trees.is_some() { Envelope::without_payload(&content) } else { content.clone() };
         let gossip = Gossip { id: blake3::hash(&announced).into(), content: announced, scope: Scope::Swarm(0) };
@@ -143,6 +145,7 @@ impl<P: Copy + Eq> Plumtree<P> {
     /// Handles a message of a peer.
     pub fn receive(&mut self, now: Duration, from: P, message: Message, out: &mut Vec<Output<P>>) {
         self.expire(now);
+
         let neighbor = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == from);
         match (message, neighbor, &mut self.trees) {
             (Message::Gossip(gossip), ..) => self.take(now, from, gossip.content.clone(), gossip, out),
@@ -158,21 +161,29 @@ impl<P: Copy + Eq> Plumtree<P> {
             }
             (Message::IHave(list), ..) => {
                 let unseen = list.into_iter().filter(|(id, _)| !self.seen.contains(id));
-                unseen.for_each(|(id, round)| self.missing.announced(now, id, from, round));
+                for (id, round) in unseen {
+                    self.missing.announced(now, id, from, round);
+                }
             }
             (Message::Graft(id, _), neighbor, trees) => {
                 let wanted = id.and_then(|id| self.seen.get(&id));
                 if let Some(neighbor) = neighbor {
                     neighbor.is_lazy = false;
                     let tree = wanted.and_then(|wanted| trees.as_mut()?.get_mut(&root(&wanted.content)?));
-                    tree.into_iter().for_each(|tree| tree.lazy &= !neighbor.bit);
+                    if let Some(tree) = tree {
+                        tree.lazy &= !neighbor.bit;
+                    }
                 }
                 // Without its payload: fetching it has flow control, and grafts have none.
-                out.extend(wanted.map(|wanted| Output::Send(from, Message::Gossip(wanted.clone()))));
+                if let Some(wanted) = wanted {
+                    out.push(Output::Send(from, Message::Gossip(wanted.clone())));
+                }
             }
             (Message::Prune, Some(neighbor), _) => neighbor.is_lazy = true,
             (Message::PruneAuthor(root), Some(neighbor), Some(trees)) => {
-                trees.get_mut(&root).into_iter().for_each(|tree| tree.lazy |= neighbor.bit);
+                if let Some(tree) = trees.get_mut(&root) {
+                    tree.lazy |= neighbor.bit;
+                }
             }
             (Message::Capabilities(max_push), Some(neighbor), Some(_)) => {
                 neighbor.max_push = Some(max_push.min(MAX_PUSH as u32));
@@ -200,9 +211,11 @@ impl<P: Copy + Eq> Plumtree<P> {
                 out.extend(lists.chunks(self.per_list).map(|list| Output::Send(*peer, Message::IHave(list.to_vec()))));
             }
         }
+
         while let Some((peer, id, round)) = self.missing.next_due(now) {
-            let neighbor = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == peer);
-            neighbor.into_iter().for_each(|neighbor| neighbor.is_lazy = false);
+            if let Some(neighbor) = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == peer) {
+                neighbor.is_lazy = false;
+            }
             out.push(Output::Send(peer, Message::Graft(Some(id), round)));
         }
     }
@@ -220,6 +233,7 @@ impl<P: Copy + Eq> Plumtree<P> {
         }
         self.missing.note_payload(now, gossip.content.len() - announced.len());
         let Scope::Swarm(round) = gossip.scope else { return out.push(Output::Deliver(from, gossip)) };
+
         let neighbor = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == from);
         let bit = neighbor.as_ref().map_or(0, |neighbor| neighbor.bit);
         let tree = tree_of(&mut self.trees, &announced);
@@ -231,19 +245,24 @@ impl<P: Copy + Eq> Plumtree<P> {
                     out.push(Output::Send(from, Message::PruneAuthor(root)));
                 }
                 None => {
-                    neighbor.into_iter().for_each(|neighbor| neighbor.is_lazy = true);
+                    if let Some(neighbor) = neighbor {
+                        neighbor.is_lazy = true;
+                    }
                     out.push(Output::Send(from, Message::Prune));
                 }
             }
             return;
         }
+
         // A pruned link was first, so the tree is broken, often further down as well. A detached envelope would overtake its payload.
         let floods =
             tree.as_ref().is_some_and(|(_, tree)| tree.pruned & bit != 0) && !Envelope::claims_detached(&announced);
         let was_grafted = self.missing.arrived(now, &gossip.id, from);
         if let Some((_, tree)) = tree.filter(|(_, tree)| was_grafted || tree.pruned & bit == 0) {
-            (tree.parent, tree.pruned) = (bit, tree.pruned & !bit);
+            tree.parent = bit;
+            tree.pruned &= !bit;
         }
+
         let next = Gossip { id: gossip.id, content: announced, scope: Scope::Swarm(round.saturating_add(1)) };
         self.forward(now, Some(from), floods, next.clone(), &gossip.content, out);
         out.push(Output::Deliver(from, Gossip { content: gossip.content, ..next }));
@@ -263,6 +282,7 @@ impl<P: Copy + Eq> Plumtree<P> {
         let Scope::Swarm(round) = gossip.scope else { return };
         let payload = whole.len() - gossip.content.len();
         let mut tree = tree_of(&mut self.trees, &gossip.content).map(|(_, tree)| tree);
+
         for neighbor in self.neighbors.iter_mut().filter(|neighbor| Some(neighbor.peer) != from) {
             let (is_lazy, pushes) = match (&mut tree, neighbor.max_push) {
                 (Some(tree), Some(max_push)) => {
@@ -274,6 +294,7 @@ impl<P: Copy + Eq> Plumtree<P> {
                 }
                 _ => (neighbor.is_lazy, false),
             };
+
             if is_lazy {
                 neighbor.announcements.push((gossip.id, round));
                 self.announce_at.get_or_insert(now + timers::ANNOUNCE_INTERVAL);
@@ -283,6 +304,7 @@ impl<P: Copy + Eq> Plumtree<P> {
                 out.push(Output::Send(neighbor.peer, Message::Gossip(gossip.clone())));
             }
         }
+
         self.seen.add(now, gossip);
     }
 }
