@@ -94,7 +94,9 @@ fn was_confirmable(model: &Model<'_>, call: &Operation, id: &MessageId, stores: 
     if stores > 0 || others().any(is_other_keeper) {
         return false;
     }
-    others().filter(|other| model.member(*other).log.is_none()).any(|other| {
+    // guarantees.md: "Leaves confirm nothing".
+    let confirms = |other: &usize| model.member(*other).log.is_none() && !model.member(*other).only_publishes;
+    others().filter(confirms).any(|other| {
         let Some(got) = model.delivered[other].get(id).filter(|got| **got < time.start) else { return false };
         // A member acknowledges before it closes.
         let has_closed =
