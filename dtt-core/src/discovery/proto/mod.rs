@@ -293,7 +293,9 @@ impl Tracker {
     fn neighbor_down(&mut self, now: Now, peer: PeerId) {
         let was_joined = self.is_joined();
         let was_host = self.core.hosts.remove(&peer);
-        self.core.leaves.remove(&peer);
+        if self.core.leaves.remove(&peer) {
+            self.core.neighbors.note_former_leaf(peer);
+        }
         self.bootstrap.has_left(peer, now);
         if let Some(since) = self.core.neighbors.remove(&peer, now) {
             self.lost.neighbor_down(&mut self.core, now, peer, since);

@@ -7,8 +7,9 @@ use crate::{
     discovery::timers,
 };
 
-/// The most former neighbors that are remembered.
-pub(super) const FOOTPRINT: usize = 64;
+/// The most former neighbors that are remembered, and the same for former leaves.
+const MAX_FORMER: usize = 64;
+pub(super) const FOOTPRINT: usize = 2 * MAX_FORMER;
 
 /// The present neighbors, in the order in which they came, and the former ones.
 #[derive(Debug, Default)]
@@ -17,6 +18,8 @@ pub(super) struct Neighbors {
     since: Vec<Duration>,
     /// The former neighbors, and when each went, in order.
     former: VecDeque<(PeerId, Duration)>,
+    /// The leaves that have gone while this node has kept its neighbors. Each has another host, which it has introduced, or has ended.
+    former_leaves: VecDeque<PeerId>,
 }
 
 impl Neighbors {
@@ -35,11 +38,28 @@ impl Neighbors {
     pub(super) fn remove(&mut self, peer: &PeerId, now: Now) -> Option<Duration> {
         let place = self.peers.iter().position(|known| known == peer)?;
         let is_old = |at: Duration| now.mono.saturating_sub(at) > timers::FORMER_NEIGHBOR_TTL;
-        while self.former.front().is_some_and(|(_, at)| self.former.len() == FOOTPRINT || is_old(*at)) {
+        while self.former.front().is_some_and(|(_, at)| self.former.len() == MAX_FORMER || is_old(*at)) {
             self.former.pop_front();
         }
         self.former.push_back((self.peers.remove(place), now.mono));
+
+        // A leaf may be the way back to the rest of the swarm.
+        self.former_leaves.clear();
         Some(self.since.remove(place))
+    }
+
+    pub(super) fn note_former_leaf(&mut self, leaf: PeerId) {
+        if self.peers.is_empty() || self.is_former_leaf(&leaf) {
+            return;
+        }
+        if self.former_leaves.len() == MAX_FORMER {
+            self.former_leaves.pop_front();
+        }
+        self.former_leaves.push_back(leaf);
+    }
+
+    pub(super) fn is_former_leaf(&self, peer: &PeerId) -> bool {
+        self.former_leaves.contains(peer)
     }
 
     /// The nodes that were neighbors in the last minutes, and are none now.
@@ -50,7 +70,7 @@ impl Neighbors {
 
     /// How many former neighbors are remembered.
     pub(super) fn footprint(&self) -> usize {
-        self.former.len()
+        self.former.len() + self.former_leaves.len()
     }
 
     /// The stable neighbors. Both ends of a link agree on this.

@@ -61,8 +61,9 @@ pub(super) fn unknown_peers<'a>(core: &Core, records: impl Iterator<Item = &'a S
     unknown
 }
 
-/// Joins some of these nodes, chosen at random.
+/// Joins some of these nodes, chosen at random. A former leaf would only leave again.
 pub(super) fn join(core: &mut Core, mut peers: Vec<PeerId>, most: usize, reason: JoinReason) {
+    peers.retain(|peer| !core.neighbors.is_former_leaf(peer));
     peers.shuffle(&mut core.rng);
     peers.truncate(most);
     if !peers.is_empty() {

@@ -35,6 +35,25 @@ fn a_swarm_that_a_log_has_visited_evicts_nobody_afterward() {
 }
 
 #[test]
+fn a_member_with_few_neighbors_does_not_keep_joining_a_leaf_that_the_dht_names() {
+    simulate(async |mut world| {
+        let ticket = dtt_core::Ticket::random();
+        let leaf = world.peer().await.join_with(&ticket, with_options(JOB)).await;
+        sleep(seconds(5.0)).await;
+        let keeper = Machine::new(&mut world).start().await.join_with(&ticket, with_log()).await;
+        sleep(seconds(5.0)).await;
+
+        let member = world.peer().await.join(&ticket).await;
+        let mut events = member.topic.subscribe();
+        sleep(seconds(300.0)).await;
+
+        let departures = std::iter::from_fn(|| events.try_next()).filter(|it| matches!(it, Event::NeighborDown(_)));
+        assert_eq!(departures.count(), 1);
+        assert!(are_leaves_of(&keeper, &[leaf]));
+    });
+}
+
+#[test]
 fn a_keeper_rarely_dials_the_programs_that_have_closed() {
     simulate(async |mut world| {
         for (options, has_dashboard) in
