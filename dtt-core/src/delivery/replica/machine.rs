@@ -5,6 +5,7 @@
 mod ack_mode;
 mod answering;
 mod confirming;
+mod earlier_runs;
 mod flow;
 mod keepers;
 mod leaves;

@@ -62,6 +62,8 @@ pub(crate) struct Watch {
     pub(crate) round: Option<Stamp>,
     /// The watch acknowledges this node's sessions from this one on. `None` until the request is made.
     pub(crate) own_from: Option<u64>,
+    /// The confirmed runs of an outbox about which the request has asked.
+    pub(crate) sample: Vec<SessionId>,
     pub(crate) acks: BTreeMap<SessionId, Ack>,
     /// The mode that the peer was last sent. `None` if its release knows none.
     pub(crate) ack_mode: Option<AckMode>,
@@ -173,6 +175,9 @@ impl Link {
         }
         watch.ack_mode = watch.ack_mode.filter(|_| hello.takes_ack_mode);
         watch.upload = if hello.sends_caught_up && self.is_keeper() { Upload::Awaited } else { Upload::Untracked };
+        if let Some((forgotten, ..)) = hello.forgotten {
+            watch.sample.retain(|id| id.session > forgotten.session);
+        }
         if is_legacy {
             // Such a peer is asked about each message.
             watch.own_from = None;

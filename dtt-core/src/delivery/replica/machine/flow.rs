@@ -21,6 +21,7 @@ impl Replica {
     /// Whether a neighbor is still fetching this node's messages.
     pub(crate) fn is_fetched(&self) -> bool {
         self.index.backlog.is_fetched(self.now, &self.index.own)
+            || self.links.any_active(|link| self.lacks_earlier_runs(link))
     }
 
     /// A peer has been sent so many bytes of a payload.

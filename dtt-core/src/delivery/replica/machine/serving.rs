@@ -40,6 +40,7 @@ impl Replica {
         let task = self.new_task(peer);
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
         self.watcher_calls(peer);
+        self.offer_lacking_runs(&peer);
         self.set_ack_mode(task, watch.ack_mode);
 
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());

@@ -29,11 +29,13 @@ impl Replica {
         let has_log = self.index.fills_log();
         let has_other_host = self.has_other_host(&task.peer);
         let own_from = self.own_from();
-        let offered = self.offered_earlier_runs();
+        let sample = self.sample_earlier_runs();
+        let mut earlier_runs = self.offered_earlier_runs();
+        earlier_runs.extend(&sample);
 
         // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
         let needs_receipts = |id: &SessionId| {
-            let is_awaited = id.session >= own_from || offered.contains(id);
+            let is_awaited = id.session >= own_from || earlier_runs.contains(id);
             is_awaited && id.author != self.index.own.author && self.index.store.has_published(id)
         };
         let only_authors = (!self.takes_messages()).then(|| {
@@ -57,7 +59,7 @@ impl Replica {
             has_log,
             horizon_ms: age(self.now, since),
             history: self.history_wanted(),
-            own_from: offered.iter().map(|id| id.session).fold(own_from, u64::min),
+            own_from: earlier_runs.iter().map(|id| id.session).fold(own_from, u64::min),
             is_neighbor,
             digest: summary.digest(),
             own_end: ledger::last_logged(&self.index).filter(|_| !has_other_host).map(|(id, end)| (id.session, end)),
@@ -77,29 +79,12 @@ impl Replica {
                 open.requested_at = Some(now);
                 open.has_other_host = has_other_host;
                 open.own_from = Some(own_from);
+                open.sample = sample;
                 open.ack_mode = Some(watch.ack_mode);
                 open.round = Some(round);
             }
         }
         (watch, summary)
-    }
-
-    /// The newest sessions of earlier keys that an outbox still offers. Only an acknowledgment ends that, and no call may ever ask for one.
-    fn offered_earlier_runs(&self) -> BTreeSet<SessionId> {
-        if self.takes_messages() {
-            return BTreeSet::new();
-        }
-
-        let mut offered = Vec::new();
-        for (id, session) in &self.index.sessions {
-            if id.author != self.index.own.author && self.index.offers_to_logs(id, session) {
-                offered.push(*id);
-            }
-        }
-
-        // The other half of the request's authors is left to the calls.
-        offered.sort_unstable_by_key(|id| id.session);
-        offered.into_iter().rev().take(MAX_AUTHORS / 2).collect()
     }
 
     /// How many of the newest messages a peer is asked for.
@@ -172,6 +157,7 @@ impl Replica {
                 self.index.window.age_error = self.index.window.age_error.max(now - requested_at);
             }
 
+            self.offer_lacking_runs(&task.peer);
             self.search.note_tried(task.peer);
             self.startup.peer_reconciled(now, &mut self.index, &self.links);
         }

@@ -54,7 +54,9 @@ fn nor_does_it_with_a_new_key_each_time_and_without_sync() {
                 device.replace_key();
             }
 
-            assert!(costs[29] < costs[2] + 300, "{names_keeper}: {costs:?}");
+            // A run asks about up to three earlier ones, so the very first runs cost less.
+            let early = costs[..10].iter().max().unwrap();
+            assert!(costs[10..].iter().all(|cost| *cost < early + 150), "{names_keeper}: {costs:?}");
             receives(&mut keeper.subscribe_after(0).await, 0..30).await;
         }
     });
@@ -82,6 +84,36 @@ fn an_earlier_run_that_only_another_log_has_confirmed_still_goes_to_the_named_ke
         let _run = device.start().await.meet_with(&keeper, options()).await;
         sleep(seconds(10.0)).await;
         assert_eq!(server.durable(&ticket).await.len(), 3);
+    });
+}
+
+#[test]
+fn an_outbox_with_a_new_key_refills_a_keeper_that_has_lost_its_log() {
+    simulate(async |mut world| {
+        for names_keeper in [true, false] {
+            let (server, mut keeper) = found_without_dht(&mut world).await;
+            let ticket = keeper.ticket();
+            let named = if names_keeper { keeper.id().to_string() } else { "none".to_owned() };
+            let options = || with_options(&format!("{OUTBOX},delivery.keepers={named}"));
+
+            let mut device = Machine::new(&mut world);
+            for number in 0..10 {
+                if number == 9 {
+                    keeper.exit().await;
+                    keeper = server.start().await.join_with(&ticket, with_options("log.path=/new")).await;
+                    sleep(seconds(10.0)).await;
+                }
+
+                let run = device.start().await.meet_with(&keeper, options()).await;
+                run.publish(numbered(number..number + 1, 4)).await;
+                assert!(sync(&run).await);
+                run.exit().await;
+                device.replace_key();
+            }
+
+            let stored = keeper.stored_after(0).await;
+            assert_eq!(stored.iter().filter(|event| matches!(event, dtt_core::Event::Received(_))).count(), 10);
+        }
     });
 }
 
