@@ -108,6 +108,9 @@ pin! {
     a_log_remembers_what_a_named_keeper_has_missed: [91000491],
         "NamedKeepers Hours empty_sessions";
 
+    a_history_that_comes_late_has_no_silent_gap: [94000022],
+        "Newcomers FlippedBit claim_abandoned";
+
     a_fleet_without_a_dht_heals_after_power_cuts: [4231],
         "Fleets contact_dialed";
 

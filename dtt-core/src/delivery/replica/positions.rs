@@ -21,8 +21,8 @@ pub(super) struct Positions {
     next: u64,
     /// The member has stopped waiting for the numbers before this one.
     abandoned: u64,
-    /// The end of the last gap that live subscribers were told of.
-    reported: u64,
+    /// The gaps that live subscribers were told of. Until the first delivery, the floor may still fall below them.
+    reported: Ranges,
     /// The newest ranges that live subscribers have got.
     delivered: Ranges,
 }
@@ -74,7 +74,7 @@ impl Positions {
     }
 
     pub(super) fn was_reported(&self, number: u64) -> bool {
-        number < self.reported
+        Some(number) < self.reported.end()
     }
 
     pub(super) fn prove(&mut self, end: u64) {
@@ -112,7 +112,7 @@ impl Positions {
     /// Live subscribers should have got the numbers from `first` on, but later ones came first. Returns the earlier floor.
     pub(super) fn lower_floor(&mut self, first: u64) -> u64 {
         debug_assert!(self.has_emitted && first <= self.floor);
-        self.reported = self.reported.max(self.floor);
+        self.reported = self.reported.with(&Ranges::of(0, self.floor));
         std::mem::replace(&mut self.floor, first)
     }
 
@@ -145,16 +145,18 @@ impl Positions {
         self.check();
     }
 
-    /// Records that live subscribers are told of a gap. Returns the first number of it that they were not told of before.
-    pub(super) fn report(&mut self, first: u64, end: u64) -> Option<u64> {
-        let first = first.max(self.reported);
-        if first >= end {
-            return None;
+    /// Records that live subscribers are told of a gap. Returns the parts of it that they were not told of before.
+    pub(super) fn report(&mut self, first: u64, end: u64) -> Ranges {
+        let decided_end = self.reported.end().unwrap_or(0).min(self.next);
+        let unreported = Ranges::of(first.max(decided_end), end).without(&self.reported);
+        if unreported.is_empty() {
+            return unreported;
         }
-        debug_assert!(Ranges::of(first, end).within(&self.delivered).is_empty(), "a report names no delivered message");
-        self.reported = end;
+
+        debug_assert!(unreported.within(&self.delivered).is_empty(), "a report names no delivered message");
+        self.reported = self.reported.with(&unreported).with(&Ranges::of(0, self.skipped)).coarsened(MAX_PARTS);
         self.has_emitted |= end <= self.proven;
-        Some(first)
+        unreported
     }
 
     /// Stops waiting for the numbers before `end`. A mere claim leaves the next number alone, so a false claim drops no message.
@@ -190,6 +192,18 @@ mod tests {
         positions.note_delivered(2);
         positions.lower_floor(0);
         assert_eq!([0, 1, 2].map(|number| positions.was_reported(number)), [true, true, false]);
-        assert_eq!(positions.report(0, 2), None);
+        assert!(positions.report(0, 2).is_empty());
+    }
+
+    #[test]
+    fn a_gap_below_a_reported_claim_is_reported_once() {
+        let mut positions = Positions::default();
+        positions.set_floor(12, false);
+        assert_eq!(positions.report(12, 18), Ranges::of(12, 18));
+
+        positions.pin(0);
+        positions.set_floor(12, false);
+        assert_eq!(positions.report(2, 3), Ranges::of(2, 3));
+        assert_eq!(positions.report(2, 20), Ranges::of(3, 12).with(&Ranges::of(18, 20)));
     }
 }

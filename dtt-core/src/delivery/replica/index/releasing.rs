@@ -2,7 +2,7 @@
 
 use super::{Index, Phase, Reason, sessions_of};
 use crate::{
-    base::{ids::SessionId, probe, timeline::Millis},
+    base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
     delivery::replica::{
         io::{Output, Urgency},
         session::Slot,
@@ -228,7 +228,7 @@ impl Index {
         let reported = match reason {
             Reason::Overtaken => {
                 session.positions.lower_floor(first);
-                Some(first)
+                Ranges::of(first, end)
             }
             _ => session.positions.report(first.max(owed), end),
         };
@@ -242,7 +242,11 @@ impl Index {
             author = %data_encoding::HEXLOWER.encode(&id.author[..5]), id.session, first, end, ?reason, ?reported,
             "messages are given up"
         );
-        if let Some(gap) = reported.filter(|_| !only_forwards).and_then(|first| Gap::new(&id, first, end)) {
+        if only_forwards {
+            return;
+        }
+
+        for gap in reported.iter().filter_map(|(first, end)| Gap::new(&id, first, end)) {
             self.missed = self.missed.saturating_add(gap.count);
             self.outputs.push_back(Output::Gap(gap));
         }

@@ -71,13 +71,13 @@ fn a_log_goes_on_below_the_floor() {
 fn a_claim_that_is_given_up_moves_no_next_number_and_can_be_awaited_again() {
     let mut positions = Positions::default();
     positions.await_until(9);
-    assert_eq!(positions.report(0, 9), Some(0));
+    assert_eq!(positions.report(0, 9), Ranges::of(0, 9));
     positions.abandon(9);
     assert_eq!((positions.next(), positions.open_claims(), positions.has_emitted()), (0, (9, 9), false));
     positions.reopen_claims();
     assert_eq!(positions.open_claims(), (0, 9));
     positions.prove(12);
-    assert_eq!([positions.report(5, 9), positions.report(5, 11)], [None, Some(9)]);
+    assert_eq!([positions.report(5, 9), positions.report(5, 11)], [Ranges::default(), Ranges::of(9, 11)]);
     assert!(positions.has_emitted());
 }
 
