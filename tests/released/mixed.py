@@ -684,7 +684,7 @@ def one_swarm(oldest: str, *rest: str) -> None:
 
 
 def expiring_proofs(*arguments: str) -> None:
-    """Today's node ends the subscriptions of each release when their proofs expire, and the release subscribes again."""
+    """No release misses anything when the proofs with which it has subscribed to today's node expire."""
     *releases, _ = arguments
     # Not through the command `faketime`: python/tests/clocks.py says why.
     library = "/usr/$LIB/faketime/libfaketimeMT.so.1"
@@ -721,12 +721,14 @@ def expiring_proofs(*arguments: str) -> None:
             guest.ready()
             pairs[release] = host, guest
 
-        # The proofs expire at minute 45, and are checked once a minute. Each step of the clock is within the tolerance.
-        texts = [f"round {number}" for number in range(40)]
+        # The proofs expire at minute 45, and are renewed from minute 30 on. Nodes look at both once a minute, so each of
+        # the two phases lasts longer than that. Each step of the clock is within the tolerance.
+        texts = [f"round {number}" for number in range(70)]
+        minutes = {0: 33, 35: 46}
         for number, text in enumerate(texts):
             exchange(text)
-            if number < 2:
-                set_minute(33 + 13 * number)
+            if number in minutes:
+                set_minute(minutes[number])
             time.sleep(2)
 
         for _, guest in pairs.values():

@@ -239,6 +239,8 @@ struct ProofCache {
     auths: HashSet<u64>,
     /// The authenticators, by the prefixes of their valid headers.
     by_prefix: HashMap<[u8; 8], Weak<Inner>>,
+    /// The latest period that the peer has proven to each authenticator, with that proof.
+    newest: HashMap<u64, (Period, Header)>,
     periods: Vec<Period>,
     generation: u64,
 }
@@ -267,7 +269,9 @@ impl Proofs {
         let mut cached = self.cached.lock().unpoisoned();
         let periods: Vec<Period> = Period::to_read(unix_seconds).collect();
         if cached.periods != periods {
-            *cached = ProofCache { periods, ..ProofCache::default() };
+            let mut newest = std::mem::take(&mut cached.newest);
+            newest.retain(|_, (period, _)| periods.contains(period));
+            *cached = ProofCache { newest, periods, ..ProofCache::default() };
         }
         let (generation, auths) = since(cached.generation);
         cached.generation = generation;
@@ -279,7 +283,16 @@ impl Proofs {
         }
         let auth = StreamAuth(cached.by_prefix.get(&start(header))?.upgrade()?);
         let (_, period) = auth.proofs(exported, &cached.periods).into_iter().find(|(proof, _)| proof == header)?;
+
+        if cached.newest.get(&auth.number()).is_none_or(|(known, _)| *known < period) {
+            cached.newest.insert(auth.number(), (period, *header));
+        }
         Some(Proven { topic: TopicId::from_bytes(auth.0.keys.topic_id().hash()), auth: auth.number(), period })
+    }
+
+    /// The peer's newest proof to the authenticator with this number, from any stream of the connection. It may have expired.
+    pub(super) fn newest(&self, auth: u64) -> Option<Header> {
+        self.cached.lock().unpoisoned().newest.get(&auth).map(|(_, header)| *header)
     }
 }
 

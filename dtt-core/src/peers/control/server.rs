@@ -109,7 +109,7 @@ impl Responder {
         let (policy, mut response) = topic.handlers.dispatch(self.peer, &request, frames)?;
         if policy.is_subscription {
             // An end, since a reset would say that this release does not know the request.
-            response = response.take_until(self.expiry(header)).boxed();
+            response = response.take_until(self.expiry(topic.auth.number())).boxed();
         }
         let _in_use = policy.keeps_connection.then(|| self.peers.usage().request(self.peer));
         let Some(send) = stream else { return Ok(()) };
@@ -130,15 +130,17 @@ impl Responder {
         Ok(())
     }
 
-    /// Waits until a header no longer proves membership. It polls, because the wall clock may jump.
-    fn expiry(&self, header: Header) -> impl Future<Output = ()> + use<> {
+    /// Waits until the peer has no valid proof for a topic. It polls, because the wall clock may jump.
+    ///
+    /// A later stream's proof counts too, since release 3 would subscribe to presence again only after minutes.
+    fn expiry(&self, auth: u64) -> impl Future<Output = ()> + use<> {
         let find_topic = self.find_topic.clone();
         let proofs = self.proofs.clone();
 
         async move {
             loop {
                 sleep(timers::SUBSCRIPTION_CHECK_INTERVAL).await;
-                if find_topic(&header, &proofs).is_none() {
+                if proofs.newest(auth).is_none_or(|header| find_topic(&header, &proofs).is_none()) {
                     return;
                 }
             }
