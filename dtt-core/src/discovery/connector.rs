@@ -8,7 +8,7 @@
 //! topics are closed at once, it loses the messages that say so. Then it does not answer joins until a connection ends.
 //! Other topics use the connection too, so it ends only if the topic has no neighbor and the peer has left two joins
 //! unanswered, and no more than twice. A neighbor that has disconnected gracefully has left the topic, so the connection to it stays.
-//! It always stays on private topics, since peers there run the same gossip layer as this node.
+//! It always stays on version 2 topics, since peers there run the same gossip layer as this node.
 
 use std::{
     collections::HashMap,

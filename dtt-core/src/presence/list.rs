@@ -1,4 +1,4 @@
-//! The member list of a private topic. `driver.rs` executes the outputs of its state machine.
+//! The member list of a version 2 topic. `driver.rs` executes the outputs of its state machine.
 
 use std::{
     collections::BTreeSet,

@@ -1,6 +1,6 @@
 //! One joined topic.
 //!
-//! It offers the public `handle`, and owns the task (`driver`) that polls the features. `private` puts them together.
+//! It offers the public `handle`, and owns the task (`driver`) that polls the features. `v2` puts them together.
 
 mod closer;
 mod driver;

@@ -60,7 +60,7 @@ pub(crate) trait Outbound: Debug + Send + Sync {
     /// Returns the bytes that the gossip layer got, and the message's session and number.
     fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>>;
 
-    /// What only private topics offer.
+    /// What only version 2 topics offer.
     fn features(&self) -> Option<&Features> {
         None
     }

@@ -31,8 +31,8 @@ struct World {
 }
 
 impl World {
-    fn new(private: &[bool], links: &[(usize, usize)]) -> Self {
-        let nodes = private.iter().map(|is_v2| Plumtree::new(*is_v2, 4096)).collect();
+    fn new(are_v2: &[bool], links: &[(usize, usize)]) -> Self {
+        let nodes = are_v2.iter().map(|is_v2| Plumtree::new(*is_v2, 4096)).collect();
         let (now, spacing, rng) = (Duration::ZERO, Duration::ZERO, StdRng::seed_from_u64(1));
         let (under_way, last) = (BTreeMap::new(), BTreeMap::new());
         let mut world = Self {
@@ -46,7 +46,7 @@ impl World {
             sent: Vec::new(),
             delivered: Vec::new(),
         };
-        (0..private.len()).for_each(|at| world.step(at, |node, _, out| node.set_max_push(MAX_PUSH, out)));
+        (0..are_v2.len()).for_each(|at| world.step(at, |node, _, out| node.set_max_push(MAX_PUSH, out)));
         for (one, other) in links.iter().flat_map(|(one, other)| [(*one, *other), (*other, *one)]) {
             world.step(one, |node, _, out| node.neighbor_up(other, out));
         }
@@ -272,7 +272,7 @@ fn a_copy_that_is_minutes_late_is_forwarded_again_only_after_its_id_has_expired(
         out.clear();
         tree.receive(Duration::from_secs(delay), 2, Message::Gossip(gossip), &mut out);
         let is_forwarded = out.iter().any(|output| matches!(output, Output::Send(1, Message::Gossip(_))));
-        assert_eq!(is_forwarded, is_new, "private: {is_v2}, after {delay} s");
+        assert_eq!(is_forwarded, is_new, "version 2: {is_v2}, after {delay} s");
     }
 }
 

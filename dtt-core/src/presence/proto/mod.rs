@@ -1,4 +1,4 @@
-//! The state machine of a private topic's member list.
+//! The state machine of a version 2 topic's member list.
 //!
 //! Presence runs on demand. When an application wants the list, its node subscribes to its neighbors' presence records
 //! ([`crate::wire::v2::Card`]), and they subscribe to theirs. Each new record then crosses each link once.

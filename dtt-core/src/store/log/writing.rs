@@ -408,10 +408,15 @@ impl State {
         self.is_replaced = true;
         for (id, session) in &mut self.held.sessions {
             session.declined = session.seen();
-            (session.numbers, session.trimmed, session.unwritten) = Default::default();
+            session.numbers = Default::default();
+            session.trimmed = Default::default();
+            session.unwritten = Default::default();
             self.index_changes.sessions.insert(*id);
         }
-        (self.unwritten, self.pending_bytes, self.metadata.bytes) = Default::default();
+
+        self.unwritten = Default::default();
+        self.pending_bytes = 0;
+        self.metadata.bytes = 0;
         self.pending_messages.clear();
         self.values.unwritten.clear();
     }

@@ -186,7 +186,7 @@ impl Topic {
         Ok(())
     }
 
-    /// What a private topic has in addition.
+    /// What a version 2 topic has in addition.
     pub(super) fn v2_features(&self) -> Result<&Features> {
         self.inner
             .outbound
