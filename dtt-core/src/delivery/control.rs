@@ -93,6 +93,7 @@ pub(crate) const WATCH_POLICY: Policy = Policy {
     frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2),
     max_frames: None,
     is_subscription: true,
+    replaces_earlier: true,
     ..Policy::BULK
 };
 

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     base::{
         ids::{PeerId, SessionId},
+        probe,
         ranges::Ranges,
         time::{sleep_until, timeout},
     },
@@ -57,6 +58,8 @@ impl Delivery {
         if !self.may_send(peer, REQUEST_COST) {
             return stream::empty().boxed();
         }
+
+        probe::reached("watch served");
         let responder = self.update(|replica| Responder::new(replica, peer, &watch));
         let registration = Registration { delivery: self.clone(), task: responder.task };
         let feed = Feed { delivery: self, responder, follow_up };

@@ -1,6 +1,8 @@
 //! A member that lacks the next secret of a rotation, as periods pass. The clock of the streams' proofs is held by hand.
 
+mod control_client;
 mod expired_proofs;
+mod watch_order;
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},

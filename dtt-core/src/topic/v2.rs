@@ -92,7 +92,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     requests.register(&mut handlers);
     let admission = state.as_ref().map(|state| state.admission.clone());
     let auth = StreamAuth::new(keys.clone(), config.delivery().log_size() > 0, admission);
-    let control = Control { peers: gossip.peers().clone(), auth: auth.clone(), max_message_size };
+    let control = Control::new(gossip.peers().clone(), auth.clone(), max_message_size);
     auth.routes().set_leaf(control.id(), config.delivery().publish_only());
     let access = state.map(|state| {
         Access::new(

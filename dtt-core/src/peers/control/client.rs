@@ -2,7 +2,7 @@
 
 use std::{
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, Mutex},
     task::{Context, Poll},
     time::Duration,
 };
@@ -24,6 +24,7 @@ use crate::{
         connection::{Connection, SendStream},
         overload::timeout_in_steps,
         probe,
+        sync::Unpoisoned,
         time::{Instant, sleep, timeout_at},
     },
     peers::{
@@ -46,12 +47,18 @@ pub(crate) struct Control {
     pub(crate) peers: Peers,
     pub(crate) auth: StreamAuth,
     pub(crate) max_message_size: usize,
+    /// Held while a request that may be replaced opens its stream.
+    opening: Arc<Mutex<()>>,
 }
 
 /// The frames of a response. An error is the last item.
 pub(crate) struct Response(BoxStream<'static, Result<Bytes, StreamError>>);
 
 impl Control {
+    pub(crate) fn new(peers: Peers, auth: StreamAuth, max_message_size: usize) -> Self {
+        Self { peers, auth, max_message_size, opening: Arc::default() }
+    }
+
     /// This node's id.
     pub(crate) fn id(&self) -> EndpointId {
         self.peers.endpoint().id()
@@ -65,6 +72,28 @@ impl Control {
         follow_up: Option<FollowUpQueue>,
     ) -> Result<Response, StreamError> {
         self.call_counted(peer, request, follow_up, None).await
+    }
+
+    /// Like [`Control::call`], for a kind with [`Policy::replaces_earlier`]. A request never opens its stream after its replacement.
+    ///
+    /// Canceling the earlier task does not ensure that: it may be running on another thread, or go on for its last frames.
+    pub(crate) async fn call_unless_replaced<R: ControlRequest>(
+        &self,
+        peer: EndpointId,
+        request: &R,
+        follow_up: FollowUpQueue,
+        is_replaced: impl Fn() -> bool,
+    ) -> Result<Response, StreamError> {
+        let mut call = Box::pin(self.call(peer, request, Some(follow_up)));
+
+        future::poll_fn(|cx| {
+            let _opening = self.opening.lock().unpoisoned();
+            if is_replaced() {
+                return Poll::Ready(Err(StreamError::Refused("a later request has replaced it")));
+            }
+            call.as_mut().poll(cx)
+        })
+        .await
     }
 
     /// Like [`Control::call`], and adds the response's bytes to `received` as they arrive.

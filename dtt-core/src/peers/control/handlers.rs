@@ -19,12 +19,33 @@ use crate::peers::{
     stream_auth::{Header, Proofs, StreamAuth},
 };
 
-type Handler = Box<dyn Fn(EndpointId, &[u8], FollowUp) -> Option<ResponseBody> + Send + Sync>;
+type Respond = Box<dyn Fn(EndpointId, &[u8], FollowUp) -> Option<ResponseBody> + Send + Sync>;
+
+/// Responds to one kind of request.
+pub(super) struct Handler {
+    pub(super) kind: u8,
+    pub(super) policy: Policy,
+    respond: Respond,
+}
+
+impl Handler {
+    pub(super) fn run(
+        &self,
+        peer: EndpointId,
+        request: &[u8],
+        mut frames: Frames,
+    ) -> Result<ResponseBody, StreamError> {
+        frames.decoder_mut().set_max_frame_length(self.policy.max_follow_up);
+        let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot read a follow-up");
+        let more = frames.map(move |frame| frame.inspect_err(log).ok().map(BytesMut::freeze)).boxed();
+        (self.respond)(peer, request, more).ok_or(StreamError::Malformed)
+    }
+}
 
 /// Filled by a topic's features before it is joined.
 #[derive(Default)]
 pub(crate) struct Handlers {
-    by_kind: BTreeMap<u8, (Policy, Handler)>,
+    by_kind: BTreeMap<u8, Handler>,
     is_closed: AtomicBool,
 }
 
@@ -43,10 +64,10 @@ impl Handlers {
         S: Stream<Item: Into<Option<Bytes>>> + Send + 'static,
     {
         let feature = feature.clone();
-        let handler: Handler = Box::new(move |peer, request, more| {
+        let respond: Respond = Box::new(move |peer, request, more| {
             Some(handler(feature.clone(), peer, R::decode(request)?, more).map(Into::into).boxed())
         });
-        let earlier = self.by_kind.insert(R::KIND, (R::POLICY, handler));
+        let earlier = self.by_kind.insert(R::KIND, Handler { kind: R::KIND, policy: R::POLICY, respond });
         debug_assert!(earlier.is_none(), "two features use the kind {}", R::KIND);
     }
 
@@ -55,21 +76,11 @@ impl Handlers {
         self.is_closed.store(true, Ordering::SeqCst);
     }
 
-    pub(super) fn dispatch(
-        &self,
-        peer: EndpointId,
-        request: &[u8],
-        mut frames: Frames,
-    ) -> Result<(Policy, ResponseBody), StreamError> {
+    pub(super) fn find(&self, request: &[u8]) -> Result<&Handler, StreamError> {
         if self.is_closed.load(Ordering::SeqCst) {
             return Err(StreamError::Refused("the topic is closed"));
         }
-        let (policy, handler) =
-            request.first().and_then(|kind| self.by_kind.get(kind)).ok_or(StreamError::Refused("unknown kind"))?;
-        frames.decoder_mut().set_max_frame_length(policy.max_follow_up);
-        let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot read a follow-up");
-        let more = frames.map(move |frame| frame.inspect_err(log).ok().map(BytesMut::freeze)).boxed();
-        Ok((*policy, handler(peer, request, more).ok_or(StreamError::Malformed)?))
+        request.first().and_then(|kind| self.by_kind.get(kind)).ok_or(StreamError::Refused("unknown kind"))
     }
 }
 

@@ -86,6 +86,8 @@ pub(crate) struct Policy {
     pub(crate) has_side_effects: bool,
     /// Whether the response goes on with what happens later. It then ends when its proof expires, and the client subscribes again.
     pub(crate) is_subscription: bool,
+    /// Whether its handler ends the peer's other request of this kind. Then the one that the peer has opened last must win.
+    pub(crate) replaces_earlier: bool,
 }
 
 impl Policy {
@@ -100,6 +102,7 @@ impl Policy {
         keeps_connection: false,
         has_side_effects: false,
         is_subscription: false,
+        replaces_earlier: false,
     };
     pub(crate) const BULK: Self =
         Self { max_frame: Some(MAX_FRAME), frame_timeout: timers::BULK_FRAME_TIMEOUT, ..Self::DEFAULT };

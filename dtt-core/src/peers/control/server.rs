@@ -1,17 +1,17 @@
 //! The serving side of control requests.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex, Weak},
 };
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{
     handlers::{FindTopic, Handlers},
-    request::MAX_REQUEST,
+    request::{MAX_REQUEST, ResponseBody},
 };
 use crate::{
     base::{
@@ -52,7 +52,10 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, establis
     });
 
     let unproven = Arc::new(Semaphore::new(MAX_UNAUTHENTICATED));
+    // Streams are accepted in the order in which the peer has opened them.
+    let mut stream_number = 0;
     while let Some((send, receive)) = connection.accept_bi().await {
+        stream_number += 1;
         established.confirm();
         let Ok(permit) = unproven.clone().acquire_owned().await else { return };
 
@@ -61,7 +64,7 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, establis
         task::spawn(async move {
             let _open_stream = open_stream;
             let mut send = Some(send);
-            if let Err(error) = responder.respond(&mut send, receive, permit).await {
+            if let Err(error) = responder.respond(stream_number, &mut send, receive, permit).await {
                 tracing::debug!(target: "dtt::node", %error, "a control request was not served");
                 if let Some(send) = &mut send {
                     send.reset();
@@ -78,14 +81,44 @@ struct Responder {
     proofs: Proofs,
     forwarder: Forwarder,
     peer: EndpointId,
-    /// The capacity of each topic with open requests, by the address of its [`Handlers`].
-    open: Mutex<HashMap<usize, Weak<Semaphore>>>,
+    /// The topics with open requests, by the address of their [`Handlers`].
+    open: Mutex<HashMap<usize, Weak<OpenRequests>>>,
+}
+
+/// The open requests of one topic on a connection.
+struct OpenRequests {
+    capacity: Semaphore,
+    /// For each kind that replaces earlier requests, the number of its newest stream.
+    newest_streams: Mutex<BTreeMap<u8, u64>>,
+}
+
+impl OpenRequests {
+    /// Runs the handler of a request that replaces earlier ones.
+    ///
+    /// Packet loss or the scheduler can delay a request past its replacement. Such a request gets an empty response.
+    fn run_if_newest(
+        &self,
+        kind: u8,
+        stream_number: u64,
+        handler: impl FnOnce() -> Result<ResponseBody, StreamError>,
+    ) -> Result<ResponseBody, StreamError> {
+        let mut newest_streams = self.newest_streams.lock().unpoisoned();
+        let newest = newest_streams.entry(kind).or_default();
+        if stream_number < *newest {
+            return Ok(stream::empty().boxed());
+        }
+
+        // The handler runs under the lock, or a newer request could overtake this one after the check.
+        *newest = stream_number;
+        handler()
+    }
 }
 
 impl Responder {
     /// Serves one request, if the peer is a member of a topic that is open here. After an error, what is left in `stream` is reset.
     async fn respond(
         &self,
+        stream_number: u64,
         stream: &mut Option<SendStream>,
         receive: RecvStream,
         unproven: OwnedSemaphorePermit,
@@ -94,8 +127,10 @@ impl Responder {
         let header = Header::try_from(&read_frame(&mut frames, timers::FRAME_TIMEOUT).await?[..])
             .or(Err(StreamError::Malformed))?;
         let topic = (self.find_topic)(&header, &self.proofs).ok_or(StreamError::Unauthenticated)?;
-        let _permit = self.admit(&topic.handlers).ok_or(StreamError::Refused("too many open requests"))?;
+        let open = self.open_requests(&topic.handlers);
+        let _permit = open.capacity.try_acquire().or(Err(StreamError::Refused("too many open requests")))?;
         drop(unproven);
+
         let request = read_frame(&mut frames, timers::FRAME_TIMEOUT).await?;
         if let Some(admission) = topic.auth.admission_of(&request) {
             admission.check(self.peer).await?;
@@ -106,11 +141,17 @@ impl Responder {
         {
             return Box::pin(self.forwarder.answer(request, &header, send, frames)).await;
         }
-        let (policy, mut response) = topic.handlers.dispatch(self.peer, &request, frames)?;
+
+        let handler = topic.handlers.find(&request)?;
+        let policy = handler.policy;
+        let run = || handler.run(self.peer, &request, frames);
+        let mut response =
+            if policy.replaces_earlier { open.run_if_newest(handler.kind, stream_number, run)? } else { run()? };
         if policy.is_subscription {
             // An end, since a reset would say that this release does not know the request.
             response = response.take_until(self.expiry(topic.auth.number())).boxed();
         }
+
         let _in_use = policy.keeps_connection.then(|| self.peers.usage().request(self.peer));
         let Some(send) = stream else { return Ok(()) };
         while let Some(frame) = response.next().await {
@@ -147,15 +188,17 @@ impl Responder {
         }
     }
 
-    fn admit(&self, topic: &Arc<Handlers>) -> Option<OwnedSemaphorePermit> {
+    fn open_requests(&self, topic: &Arc<Handlers>) -> Arc<OpenRequests> {
         let key = Arc::as_ptr(topic).addr();
         let mut open = self.open.lock().unpoisoned();
-        let capacity = open.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let capacity = Arc::new(Semaphore::new(MAX_PER_TOPIC));
-            open.retain(|_, capacity| capacity.strong_count() > 0);
-            open.insert(key, Arc::downgrade(&capacity));
-            capacity
-        });
-        capacity.try_acquire_owned().ok()
+        if let Some(requests) = open.get(&key).and_then(Weak::upgrade) {
+            return requests;
+        }
+
+        let capacity = Semaphore::new(MAX_PER_TOPIC);
+        let requests = Arc::new(OpenRequests { capacity, newest_streams: Mutex::default() });
+        open.retain(|_, requests| requests.strong_count() > 0);
+        open.insert(key, Arc::downgrade(&requests));
+        requests
     }
 }

@@ -226,6 +226,11 @@ impl Replica {
         }
     }
 
+    /// Whether a later watch of the same peer has begun.
+    pub(crate) fn is_replaced(&self, task: TaskId) -> bool {
+        self.links.get(&task.peer).and_then(Link::watch_number).is_some_and(|number| number != task.number)
+    }
+
     /// The link whose present watch is this task.
     pub(super) fn watched(&mut self, task: TaskId) -> Option<&mut Link> {
         self.links.get_mut(&task.peer).filter(|link| link.watch_number() == Some(task.number))

@@ -334,6 +334,10 @@ impl Machine {
         }
     }
 
+    pub(crate) fn has_link(&self, handle: Handle) -> bool {
+        self.links.get(&handle.peer).is_some_and(|link| link.number == handle.number)
+    }
+
     pub(super) fn link(&mut self, handle: Handle) -> Option<&mut Link> {
         self.links.get_mut(&handle.peer).filter(|link| link.number == handle.number)
     }

@@ -207,3 +207,31 @@ fn beside_an_open_topic_a_removal_is_reported_once() {
         }
     });
 }
+
+/// With several threads, the replaced watch's request could come second, and the keeper would end the present watch.
+#[test]
+fn a_watch_that_is_replaced_during_its_dial_sends_no_request() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let host = machine.found().await;
+        let leaf = world.peer().await.meet_with(&host, with_options(JOB)).await;
+        sleep(seconds(10.0)).await;
+        let _keeper = Machine::new(&mut world).meet(&host).await;
+        set(&host, "door", "open").await.unwrap();
+        // The second keeper's search has dialed the leaf. That connection closes when it is idle.
+        sleep(seconds(600.0)).await;
+
+        let served = || machine.network.reached()["watch served"];
+        let before = served();
+        // The call dials the second keeper, and a leaf that begins to read replaces all its watches.
+        let subscribe = async {
+            sleep(seconds(0.005)).await;
+            leaf.call(|topic| async move { topic.subscribe() }).await
+        };
+        let (table, _events) = tokio::join!(values(&leaf), subscribe);
+        assert_eq!(table.unwrap(), "door=open");
+
+        sleep(seconds(1.0)).await;
+        assert_eq!(served() - before, 3, "the leaf watches both keepers, and the second keeper watches the leaf");
+    });
+}
