@@ -11,6 +11,7 @@ import hashlib
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -97,6 +98,10 @@ async def member(options: dict[str, Any]) -> None:
                 elif isinstance(said, dict) and "set" in said:
                     await topic.set(said["set"], said.get("content", "").encode(), stores=1, timeout=PATIENCE)
                     tell(stored=len(topic.neighbors))
+                elif isinstance(said, dict) and "neighbors" in said:
+                    while (count := len(topic.neighbors)) < said["neighbors"]:
+                        await asyncio.sleep(0.1)
+                    tell(neighbors=count)
                 elif isinstance(said, dict) and "nick" in said:
                     await topic.set_nick(said["nick"])
                 elif isinstance(said, dict) and "sync" in said:
@@ -485,14 +490,19 @@ def removed_writers(one: str, other: str, bootstrap: str) -> None:
 
 
 def values_across(then: str, _: str) -> None:
-    """The author and the reader are leaves of a released node. No DHT tells them of anybody else."""
-    with tempfile.TemporaryDirectory() as folder:
-        old = Member(then, first=True)
+    """The author and the reader are leaves of a released node. No DHT tells them of anybody else.
+
+    Two rules would make today's keeper their neighbor, sooner or later. A leaf prefers a keeper as its host, so the released node has a
+    log. And a node joins the witness that ends its search, so today's keeper reaches no DHT, which keeps it from being one.
+    """
+    with tempfile.TemporaryDirectory() as folder, socket.socket(type=socket.SOCK_DGRAM) as silent_dht:
+        silent_dht.bind(("127.0.0.1", 0))
+        old = Member(then, first=True, log=f"{folder}/old")
         ticket = old.ready()
         early = Member(TODAY, ticket=ticket, leaf=True)
         assert early.answers({"values": "#"}, "values") == "unsupported"
         early.ends()
-        keeper = Member(TODAY, ticket=ticket, log=f"{folder}/log")
+        keeper = Member(TODAY, ticket=ticket, log=f"{folder}/log", bootstrap=f"127.0.0.1:{silent_dht.getsockname()[1]}")
         keeper.ready()
         # A confirmation reaches the keeper only when the released node lists it.
         author = Member(TODAY, ticket=ticket, leaf=True, log=f"{folder}/outbox")
@@ -502,6 +512,25 @@ def values_across(then: str, _: str) -> None:
         author.ends()
         reader = Member(TODAY, ticket=ticket, leaf=True)
         assert reader.answers({"values": "a/+"}, "values") == ["a/b"]
+        for member in (reader, keeper, old):
+            member.ends()
+
+
+def values_at_a_new_host(then: str, _: str) -> None:
+    """The leaves of a released node without a log exchange values with the keeper that it lists, and join that keeper."""
+    with tempfile.TemporaryDirectory() as folder:
+        old = Member(then, first=True)
+        ticket = old.ready()
+        keeper = Member(TODAY, ticket=ticket, log=f"{folder}/log")
+        keeper.ready()
+
+        author = Member(TODAY, ticket=ticket, leaf=True, log=f"{folder}/outbox")
+        author.answers({"set": "a/b"}, "stored")
+        assert author.answers({"neighbors": 2}, "neighbors") == 2
+        author.ends()
+
+        reader = Member(TODAY, ticket=ticket, leaf=True)
+        assert reader.answers({"values": "a/+"}, "values") == ["a/b"], reader.told
         for member in (reader, keeper, old):
             member.ends()
 
@@ -773,7 +802,7 @@ def main() -> None:
     for then, checks in PAIRS.items():
         runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
-    runs += [(values_across, ("ffc4d814",)), (behind_a_leaf, ("7d65a64c",))]
+    runs += [(values_across, ("ffc4d814",)), (values_at_a_new_host, ("ffc4d814",)), (behind_a_leaf, ("7d65a64c",))]
     runs += [(outbox, (then,)) for then, checks in PAIRS.items() if jobs in checks]
     runs += [(expiring_proofs, tuple(then for then in PAIRS if then != "a237211"))]
     chosen = sys.argv[2:]
