@@ -155,6 +155,45 @@ def test_edits_that_no_log_has_come_from_a_member_or_a_saved_document(
     asyncio.run(main())
 
 
+def test_an_edit_outlasts_a_suspension(
+    testnet: dtt.Testnet, keeper: blocking.Topic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ticket = keeper.ticket(addresses=True)
+    broadcast = dtt.Topic.broadcast
+    timed_out = []
+
+    async def noting_timeouts(topic: dtt.Topic, content: bytes) -> None:
+        try:
+            await broadcast(topic, content)
+        except dtt.TimeoutError:
+            timed_out.append(content)
+            raise
+
+    monkeypatch.setattr(dtt.Topic, "broadcast", noting_timeouts)
+
+    async def main() -> None:
+        document = recipe("SharedText")()
+        async with dtt.Node(testnet.node_config()) as node:
+            sharing = asyncio.create_task(document.share(node, ticket))
+            document.text += "milk"
+            await until(lambda: stored(keeper) == 1)
+
+            await node.suspend()
+            document.text += ", tea"
+            document.text += ", eggs"
+            await until(lambda: bool(timed_out))
+            await node.resume()
+            assert not sharing.done()
+
+            await until(lambda: stored(keeper) == 3)
+            sharing.cancel()
+
+        async with editor(testnet, ticket) as newcomer:
+            await reads("milk, tea, eggs", newcomer)
+
+    asyncio.run(main())
+
+
 def test_each_message_is_loaded_once_despite_kills_and_a_deleted_log(
     testnet: dtt.Testnet, keeper: blocking.Topic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
