@@ -57,9 +57,10 @@ func (t *Topic) Holders(ctx context.Context, message MessageID) ([]Member, error
 // Confirm waits until other members have a message that this node has published. [Topic.Post] gives its id.
 //
 // The argument stores counts keepers, which are other members with a log. The call returns once that many are connected
-// and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the topic may
-// have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the message, for a
-// member without a log to deliver it. Leaves confirm nothing.
+// and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or being dialed. If
+// the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
+// message, for a member without a log to deliver it. By default, such a member gets no message from more than 3 s
+// before its join. Leaves confirm nothing.
 //
 // If the context ends first, the message may still arrive, and the call can be repeated. To wait for all of this node's
 // new messages, use [Node.SyncReport].

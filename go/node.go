@@ -78,7 +78,8 @@ func (n *Node) Join(ctx context.Context, name, secret string, options ...JoinOpt
 // and also looks in the DHT.
 //
 // With an invitation, the call waits until the owner has admitted this node. It fails with [ErrRefused] if the
-// invitation is not valid or the node was removed, and with [ErrNotAMember] if the owner cannot be reached.
+// invitation is not valid or the node was removed, and with [ErrNotAMember] if the owner cannot be reached. Such a join
+// needs a log or the option state_dir.
 func (n *Node) JoinTicket(ctx context.Context, ticket string, options ...JoinOption) (*Topic, error) {
 	return n.join(ctx, options, func(node *C.dtt_node_t, with *C.dtt_join_options_t, out **C.dtt_topic_t, err why) status {
 		return C.dtt_node_join_ticket(node, text(ticket), with, out, err)

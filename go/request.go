@@ -38,12 +38,12 @@ import (
 // After [ErrNotAMember], [ErrUnsupported] or [ErrMemberBusy], it has not.
 //
 // Errors:
-//   - [ErrRefused]: the handler has refused or failed, or the request is too large for the member.
+//   - [ErrRefused]: the handler has refused or failed, or the request or response exceeds the member's limit.
 //   - [ErrNotAMember]: the member has left, or cannot be reached.
 //   - [ErrUnsupported]: the member has no handler, or is closing the topic.
 //   - [ErrMemberBusy]: the handler has declined, or too many requests are open.
 //   - [ErrLost]: the connection or the member's topic closed before the response.
-//   - [ErrTooLarge]: the request or the response exceeds [Topic.MaxMessageSize].
+//   - [ErrTooLarge]: the request, or the response of a member with a higher limit, exceeds [Topic.MaxMessageSize].
 //   - [ErrInvalidArgument]: the id is invalid, or is this node's own.
 //   - [ErrClosed]: the topic is closed, or closes meanwhile.
 func (t *Topic) Request(ctx context.Context, member NodeID, request []byte) ([]byte, error) {

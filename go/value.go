@@ -71,10 +71,10 @@ func WithStores(stores uint) WriteOption {
 
 // Set sets a key's retained value, which replaces the earlier one on every member.
 //
-// It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash of
-// the process. Without a log, the first write waits until the node has caught up with another member. With
-// [WithStores], the call also waits for keepers, as [Topic.Confirm] does. Members read the value with [Topic.Watch] or
-// [Topic.Values].
+// It returns once the write is in this node's table. With a log, that works offline unless the node is suspended, and
+// the write survives a crash of the process. Without a log, the first write waits until the node has caught up with
+// another member. With [WithStores], the call also waits for keepers, as [Topic.Confirm] does. Members read the value
+// with [Topic.Watch] or [Topic.Values].
 //
 // A key has 1 to 255 bytes of UTF-8 without NUL, + or #, and a slash separates its levels. A write wins over every
 // value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if the

@@ -696,7 +696,8 @@ dtt_status_t dtt_node_join(dtt_node_t *node,
 // DTT_BAD_UTF8.
 //
 // With an invitation, the call waits until the owner has admitted this node. It fails with DTT_REFUSED if the
-// invitation is not valid or the node was removed, and with DTT_NOT_A_MEMBER if the owner cannot be reached.
+// invitation is not valid or the node was removed, and with DTT_NOT_A_MEMBER if the owner cannot be reached. Such a
+// join needs a log or the option `state_dir`.
 dtt_status_t dtt_node_join_ticket(dtt_node_t *node,
                                   const char *ticket,
                                   const dtt_join_options_t *options,
@@ -1287,9 +1288,10 @@ dtt_status_t dtt_topic_post(dtt_topic_t *topic,
 // bytes), session and number.
 //
 // The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
-// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the
-// topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
-// message, for a member without a log to deliver it. Leaves confirm nothing.
+// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or being
+// dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would
+// accept the message, for a member without a log to deliver it. By default, such a member gets no message from more
+// than 3 s before its join. Leaves confirm nothing.
 //
 // `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
 //
@@ -1385,10 +1387,10 @@ dtt_status_t dtt_topic_cursor_before(const dtt_topic_t *topic,
 
 // Sets a key's retained value, which replaces the earlier one on every member. The `length` bytes are copied.
 //
-// It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash of
-// the process. Without a log, the first write waits until the node has caught up with another member. Unless `stores`
-// is DTT_NO_STORES, the call also waits for keepers, as dtt_topic_confirm does. `timeout_ms` may be DTT_FOREVER.
-// Members read the value with dtt_topic_watch or dtt_topic_values.
+// It returns once the write is in this node's table. With a log, that works offline unless the node is suspended, and
+// the write survives a crash of the process. Without a log, the first write waits until the node has caught up with
+// another member. Unless `stores` is DTT_NO_STORES, the call also waits for keepers, as dtt_topic_confirm does.
+// `timeout_ms` may be DTT_FOREVER. Members read the value with dtt_topic_watch or dtt_topic_values.
 //
 // A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over every
 // value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if the
@@ -1580,13 +1582,13 @@ uint64_t dtt_member_since_ms(const dtt_member_t *member);
 // DTT_NOT_A_MEMBER, DTT_UNSUPPORTED or DTT_MEMBER_BUSY, it has not.
 //
 // Any thread. Returns DTT_OK, or:
-// - DTT_REFUSED: the handler has refused or failed, or the request is too large for the member.
+// - DTT_REFUSED: the handler has refused or failed, or the request or response exceeds the member's limit.
 // - DTT_NOT_A_MEMBER: the member has left, or cannot be reached.
 // - DTT_UNSUPPORTED: the member has no handler, or is closing the topic.
 // - DTT_MEMBER_BUSY: the handler has declined, or too many requests are open.
 // - DTT_LOST: the connection or the member's topic closed before the response.
 // - DTT_TIMEOUT: no response came within `timeout_ms`.
-// - DTT_TOO_LARGE: the request or the response exceeds dtt_topic_max_message_size.
+// - DTT_TOO_LARGE: the request, or the response of a member with a higher limit, exceeds dtt_topic_max_message_size.
 // - DTT_INVALID_ARGUMENT: the id is invalid, or is this node's own.
 // - DTT_CLOSED: the topic is closed, or closes meanwhile.
 // - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.

@@ -1251,13 +1251,13 @@ public:
     // DTT_NOT_A_MEMBER, DTT_UNSUPPORTED or DTT_MEMBER_BUSY, it has not. See dtt_topic_request for the details.
     //
     // Throws dtt::error with:
-    // - DTT_REFUSED: the handler has refused or failed, or the request is too large for the member.
+    // - DTT_REFUSED: the handler has refused or failed, or the request or response exceeds the member's limit.
     // - DTT_NOT_A_MEMBER: the member has left, or cannot be reached.
     // - DTT_UNSUPPORTED: the member has no handler, or is closing the topic.
     // - DTT_MEMBER_BUSY: the handler has declined, or too many requests are open.
     // - DTT_LOST: the connection or the member's topic closed before the response.
     // - DTT_TIMEOUT: no response came within `limit`.
-    // - DTT_TOO_LARGE: the request or the response exceeds topic::max_message_size.
+    // - DTT_TOO_LARGE: the request, or the response of a member with a higher limit, exceeds topic::max_message_size.
     // - DTT_INVALID_ARGUMENT: the id is invalid, or is this node's own.
     // - DTT_CLOSED: the topic is closed, or closes meanwhile.
     std::vector<std::uint8_t> request(const dtt::id &member, bytes_view data, duration limit = std::chrono::seconds(30)) const {
@@ -1301,7 +1301,8 @@ public:
     //
     // The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
     // connected and have stored the message. If the topic may have no keeper, pass 0: the call then waits for one
-    // keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it.
+    // keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it. By default,
+    // such a member gets no message from more than 3 s before its join.
     //
     // To wait for all of this node's new messages, use node::sync_report. See dtt_topic_confirm for the details.
     //
@@ -1317,10 +1318,10 @@ public:
 
     // Sets a key's retained value, which replaces the earlier one on every member.
     //
-    // It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash
-    // of the process. Without a log, the first write waits until the node has caught up with another member. With
-    // `stores`, the call also waits for keepers, as topic::confirm does. Members read the value with topic::watch or
-    // topic::values. See dtt_topic_set for the details.
+    // It returns once the write is in this node's table. With a log, that works offline unless the node is suspended,
+    // and the write survives a crash of the process. Without a log, the first write waits until the node has caught up
+    // with another member. With `stores`, the call also waits for keepers, as topic::confirm does. Members read the
+    // value with topic::watch or topic::values. See dtt_topic_set for the details.
     //
     // Throws dtt::error with:
     // - DTT_INVALID_ARGUMENT: the key is invalid, or `stores` exceeds 8.

@@ -327,13 +327,13 @@ export class Topic implements AsyncIterable<Event> {
    * version 1.
    *
    * It rejects with a `DttError`:
-   * - `DTT_REFUSED`: the handler has refused or failed, or the request is too large for the member.
+   * - `DTT_REFUSED`: the handler has refused or failed, or the request or response exceeds the member's limit.
    * - `DTT_NOT_A_MEMBER`: the member has left, or cannot be reached.
    * - `DTT_UNSUPPORTED`: the member has no handler, or is closing the topic.
    * - `DTT_BUSY`: the handler has declined, or too many requests are open.
    * - `DTT_LOST`: the connection or the member's topic closed before the response.
    * - `DTT_TIMEOUT`: no response came within `timeout`.
-   * - `DTT_TOO_LARGE`: the request or the response exceeds `maxMessageSize`.
+   * - `DTT_TOO_LARGE`: the request, or the response of a member with a higher limit, exceeds `maxMessageSize`.
    * - `DTT_INVALID_ARGUMENT`: the id is invalid, or is this node's own.
    * - `DTT_CLOSED`: the topic is closed, or closes meanwhile.
    */
@@ -396,8 +396,9 @@ export class Topic implements AsyncIterable<Event> {
    *
    * The argument `stores`, 1 by default, counts keepers, which are other members with a log. The call resolves once
    * that many are connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is
-   * connected. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper
-   * would accept the message, for a member without a log to deliver it. Leaves confirm nothing.
+   * connected or being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no
+   * reachable keeper would accept the message, for a member without a log to deliver it. By default, such a member gets
+   * no message from more than 3 s before its join. Leaves confirm nothing.
    *
    * `timeout` is in milliseconds, 30,000 by default. To wait for all of this node's new messages, use
    * `Node.syncReport`.
@@ -416,9 +417,10 @@ export class Topic implements AsyncIterable<Event> {
   /**
    * Sets a key's retained value, which replaces the earlier one on every member.
    *
-   * It resolves once the write is in this node's table. With a log, that works offline, and the write survives a crash
-   * of the process. Without a log, the first write waits until the node has caught up with another member. With
-   * `stores`, the call also waits for keepers, as `confirm` does. Members read the value with `watch` or `values`.
+   * It resolves once the write is in this node's table. With a log, that works offline unless the node is suspended,
+   * and the write survives a crash of the process. Without a log, the first write waits until the node has caught up
+   * with another member. With `stores`, the call also waits for keepers, as `confirm` does. Members read the value with
+   * `watch` or `values`.
    *
    * A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
    * every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if

@@ -386,10 +386,10 @@ class Topic(BaseTopic):
     async def set(self, key: str, content: Content, *, stores: int | None = None, timeout: Duration = 30) -> None:
         """Sets a key's retained value, which replaces the earlier one on every member.
 
-        It returns once the write is in this node's table. With a log, that works offline, and the write survives a
-        crash of the process. Without a log, the first write waits until the node has caught up with another member.
-        With ``stores``, the call also waits for keepers, as :meth:`confirm` does. Members read the value with
-        :meth:`watch` or :meth:`values`.
+        It returns once the write is in this node's table. With a log, that works offline unless the node is suspended,
+        and the write survives a crash of the process. Without a log, the first write waits until the node has caught up
+        with another member. With ``stores``, the call also waits for keepers, as :meth:`confirm` does. Members read the
+        value with :meth:`watch` or :meth:`values`.
 
         A key has 1 to 255 bytes of UTF-8 without NUL, ``+`` or ``#``, and a slash separates its levels. A write wins
         over every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the
@@ -452,13 +452,13 @@ class Topic(BaseTopic):
 
         Raises:
 
-        - RefusedError: the handler has refused or failed, or the request is too large for the member.
+        - RefusedError: the handler has refused or failed, or the request or response exceeds the member's limit.
         - NotAMemberError: the member has left, or cannot be reached.
         - UnsupportedError: the member has no handler, or is closing the topic.
         - BusyError: the handler has declined, or too many requests are open.
         - LostError: the connection or the member's topic closed before the response.
         - TimeoutError: no response came within ``timeout``.
-        - TooLargeError: the request or the response exceeds :attr:`max_message_size`.
+        - TooLargeError: the request, or the response of a member with a higher limit, exceeds :attr:`max_message_size`.
         - InvalidArgumentError: the member is this node.
         - ClosedError: the topic is closed, or closes meanwhile.
 
@@ -502,9 +502,10 @@ class Topic(BaseTopic):
         """Waits until other members have a message that this node has published. :meth:`post` gives its id.
 
         The argument ``stores`` counts keepers, which are other members with a log. The call returns once that many are
-        connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If
-        the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept
-        the message, for a member without a log to deliver it. Leaves confirm nothing.
+        connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or
+        being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable
+        keeper would accept the message, for a member without a log to deliver it. By default, such a member gets no
+        message from more than 3 s before its join. Leaves confirm nothing.
 
         To wait for all of this node's new messages, use :meth:`Node.sync_report`.
 

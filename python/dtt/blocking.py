@@ -93,10 +93,10 @@ class Topic(BaseTopic):
     def set(self, key: str, content: Content, *, stores: int | None = None, timeout: Duration = 30) -> None:
         """Sets a key's retained value, which replaces the earlier one on every member.
 
-        It returns once the write is in this node's table. With a log, that works offline, and the write survives a
-        crash of the process. Without a log, the first write waits until the node has caught up with another member.
-        With ``stores``, the call also waits for keepers, as :meth:`confirm` does. Members read the value with
-        :meth:`watch` or :meth:`values`. See :meth:`dtt.Topic.set` for the details.
+        It returns once the write is in this node's table. With a log, that works offline unless the node is suspended,
+        and the write survives a crash of the process. Without a log, the first write waits until the node has caught up
+        with another member. With ``stores``, the call also waits for keepers, as :meth:`confirm` does. Members read the
+        value with :meth:`watch` or :meth:`values`. See :meth:`dtt.Topic.set` for the details.
 
         Raises:
 
@@ -147,13 +147,13 @@ class Topic(BaseTopic):
 
         Raises:
 
-        - RefusedError: the handler has refused or failed, or the request is too large for the member.
+        - RefusedError: the handler has refused or failed, or the request or response exceeds the member's limit.
         - NotAMemberError: the member has left, or cannot be reached.
         - UnsupportedError: the member has no handler, or is closing the topic.
         - BusyError: the handler has declined, or too many requests are open.
         - LostError: the connection or the member's topic closed before the response.
         - TimeoutError: no response came within ``timeout``.
-        - TooLargeError: the request or the response exceeds :attr:`max_message_size`.
+        - TooLargeError: the request, or the response of a member with a higher limit, exceeds :attr:`max_message_size`.
         - InvalidArgumentError: the member is this node.
         - ClosedError: the topic is closed, or closes meanwhile.
 
@@ -187,7 +187,8 @@ class Topic(BaseTopic):
 
         The argument ``stores`` counts keepers, which are other members with a log. The call returns once that many are
         connected and have stored the message. If the topic may have no keeper, pass 0: the call then waits for one
-        keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it.
+        keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it. By
+        default, such a member gets no message from more than 3 s before its join.
 
         To wait for all of this node's new messages, use :meth:`Node.sync_report`. See :meth:`dtt.Topic.confirm` for the
         details.

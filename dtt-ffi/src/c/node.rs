@@ -111,7 +111,8 @@ pub unsafe extern "C" fn dtt_node_join(
 /// DTT_BAD_UTF8.
 ///
 /// With an invitation, the call waits until the owner has admitted this node. It fails with DTT_REFUSED if the
-/// invitation is not valid or the node was removed, and with DTT_NOT_A_MEMBER if the owner cannot be reached.
+/// invitation is not valid or the node was removed, and with DTT_NOT_A_MEMBER if the owner cannot be reached. Such a
+/// join needs a log or the option `state_dir`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_join_ticket(
     node: *mut dtt_node_t,

@@ -48,9 +48,10 @@ pub unsafe extern "C" fn dtt_topic_post(
 /// bytes), session and number.
 ///
 /// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
-/// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If the
-/// topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept the
-/// message, for a member without a log to deliver it. Leaves confirm nothing.
+/// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or being
+/// dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would
+/// accept the message, for a member without a log to deliver it. By default, such a member gets no message from more
+/// than 3 s before its join. Leaves confirm nothing.
 ///
 /// `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
 ///

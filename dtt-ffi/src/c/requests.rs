@@ -129,13 +129,13 @@ impl Answerer for Function {
 /// DTT_NOT_A_MEMBER, DTT_UNSUPPORTED or DTT_MEMBER_BUSY, it has not.
 ///
 /// Any thread. Returns DTT_OK, or:
-/// - DTT_REFUSED: the handler has refused or failed, or the request is too large for the member.
+/// - DTT_REFUSED: the handler has refused or failed, or the request or response exceeds the member's limit.
 /// - DTT_NOT_A_MEMBER: the member has left, or cannot be reached.
 /// - DTT_UNSUPPORTED: the member has no handler, or is closing the topic.
 /// - DTT_MEMBER_BUSY: the handler has declined, or too many requests are open.
 /// - DTT_LOST: the connection or the member's topic closed before the response.
 /// - DTT_TIMEOUT: no response came within `timeout_ms`.
-/// - DTT_TOO_LARGE: the request or the response exceeds dtt_topic_max_message_size.
+/// - DTT_TOO_LARGE: the request, or the response of a member with a higher limit, exceeds dtt_topic_max_message_size.
 /// - DTT_INVALID_ARGUMENT: the id is invalid, or is this node's own.
 /// - DTT_CLOSED: the topic is closed, or closes meanwhile.
 /// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.

@@ -61,10 +61,10 @@ impl Opaque for dtt_watch_t {
 
 /// Sets a key's retained value, which replaces the earlier one on every member. The `length` bytes are copied.
 ///
-/// It returns once the write is in this node's table. With a log, that works offline, and the write survives a crash of
-/// the process. Without a log, the first write waits until the node has caught up with another member. Unless `stores`
-/// is DTT_NO_STORES, the call also waits for keepers, as dtt_topic_confirm does. `timeout_ms` may be DTT_FOREVER.
-/// Members read the value with dtt_topic_watch or dtt_topic_values.
+/// It returns once the write is in this node's table. With a log, that works offline unless the node is suspended, and
+/// the write survives a crash of the process. Without a log, the first write waits until the node has caught up with
+/// another member. Unless `stores` is DTT_NO_STORES, the call also waits for keepers, as dtt_topic_confirm does.
+/// `timeout_ms` may be DTT_FOREVER. Members read the value with dtt_topic_watch or dtt_topic_values.
 ///
 /// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over every
 /// value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later, if the

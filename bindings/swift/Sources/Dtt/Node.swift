@@ -116,7 +116,8 @@ public final class Node: Sendable {
     /// at once, and also looks in the DHT. Otherwise like `join` by name.
     ///
     /// With an invitation, the call waits until the owner has admitted this node. It fails with `refused` if the
-    /// invitation is not valid or the node was removed, and with `notAMember` if the owner cannot be reached.
+    /// invitation is not valid or the node was removed, and with `notAMember` if the owner cannot be reached. Such a
+    /// join needs a log or the option `state_dir`.
     ///
     /// For a managed topic, `access` names further sources of the access list: a shared folder, or a member that restores a lost list.
     public func join(

@@ -165,9 +165,10 @@ public final class Topic: Sendable {
     /// Waits until other members have a message that this node has published. ``post(_:)`` gives its id.
     ///
     /// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
-    /// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected. If
-    /// the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would accept
-    /// the message, for a member without a log to deliver it. Leaves confirm nothing.
+    /// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or
+    /// being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable
+    /// keeper would accept the message, for a member without a log to deliver it. By default, such a member gets no
+    /// message from more than 3 s before its join. Leaves confirm nothing.
     ///
     /// To wait for all of this node's new messages, use ``Node/syncReport(within:)``.
     ///
@@ -209,12 +210,12 @@ public final class Topic: Sendable {
     ///
     /// - Throws: ``DttError``:
     ///   - `timeout`: no response came within `limit`.
-    ///   - `tooLarge`: the request or the response exceeds ``maxMessageSize``.
+    ///   - `tooLarge`: the request, or the response of a member with a higher limit, exceeds ``maxMessageSize``.
     ///   - `invalidArgument`: the id is invalid, or is this node's own.
     ///   - `closed`: the topic is closed, or closes meanwhile.
     ///
     ///   Or ``RequestError``:
-    ///   - `refused`: the handler has refused or failed, or the request is too large for the member.
+    ///   - `refused`: the handler has refused or failed, or the request or response exceeds the member's limit.
     ///   - `notAMember`: the member has left, or cannot be reached.
     ///   - `unsupported`: the member has no handler, or is closing the topic.
     ///   - `busy`: the handler has declined, or too many requests are open.
@@ -298,10 +299,10 @@ public final class Topic: Sendable {
 
     /// Sets a key's retained value, which replaces the earlier one on every member.
     ///
-    /// It returns once the write is in this node's table. With a log, that works offline, and the write survives a
-    /// crash of the process. Without a log, the first write waits until the node has caught up with another member.
-    /// With `stores`, the call also waits for keepers, as ``confirm(_:stores:within:)`` does. Members read the value
-    /// with ``watch(_:)`` or ``values(_:within:)``.
+    /// It returns once the write is in this node's table. With a log, that works offline unless the node is suspended,
+    /// and the write survives a crash of the process. Without a log, the first write waits until the node has caught up
+    /// with another member. With `stores`, the call also waits for keepers, as ``confirm(_:stores:within:)`` does.
+    /// Members read the value with ``watch(_:)`` or ``values(_:within:)``.
     ///
     /// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
     /// every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later,

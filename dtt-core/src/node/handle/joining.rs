@@ -99,7 +99,8 @@ impl Node {
     /// also looks in the DHT. An invitation is redeemed as by [`Node::accept`]. Otherwise like [`Node::join`].
     ///
     /// With an invitation, the call waits until the owner has admitted this node. It fails with `Refused` if the
-    /// invitation is not valid or the node was removed, and with `NotAMember` if the owner cannot be reached.
+    /// invitation is not valid or the node was removed, and with `NotAMember` if the owner cannot be reached. Such a
+    /// join needs a log or the option `state_dir`.
     pub async fn join_ticket(&self, ticket: &Ticket, options: JoinOptions) -> Result<Topic> {
         let config = self.topic_config(&options)?;
         let keys = v2::TopicKeys::new(ticket.root().clone(), options.rotation.clone());

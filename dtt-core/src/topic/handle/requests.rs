@@ -28,13 +28,13 @@ impl Topic {
     ///
     /// # Errors
     ///
-    /// - `Refused`: the handler has refused or failed, or the request is too large for the member.
+    /// - `Refused`: the handler has refused or failed, or the request or response exceeds the member's limit.
     /// - `NotAMember`: the member has left, or cannot be reached.
     /// - `Unsupported`: the member has no handler, or is closing the topic.
     /// - `Busy`: the handler has declined, or too many requests are open.
     /// - `Lost`: the connection or the member's topic closed before the response.
     /// - `Timeout`: no response came within `limit`.
-    /// - `TooLarge`: the request or the response exceeds [`Topic::max_message_size`].
+    /// - `TooLarge`: the request, or the response of a member with a higher limit, exceeds [`Topic::max_message_size`].
     /// - `InvalidArgument`: the member is this node.
     /// - `Closed`: the topic is closed, or closes meanwhile.
     ///

@@ -22,10 +22,10 @@ use crate::{
 impl Topic {
     /// Sets a key's retained value, which replaces the earlier one on every member.
     ///
-    /// It returns once the write is in this node's table. With a log, that works offline, and the write survives a
-    /// crash of the process. Without a log, the first write waits until the node has caught up with another member. To
-    /// wait for keepers too, or to change the time limit of 30 s, use [`Topic::set_with`]. Members read the value with
-    /// [`Topic::watch`] or [`Topic::values`].
+    /// It returns once the write is in this node's table. With a log, that works offline unless the node is suspended,
+    /// and the write survives a crash of the process. Without a log, the first write waits until the node has caught up
+    /// with another member. To wait for keepers too, or to change the time limit of 30 s, use [`Topic::set_with`].
+    /// Members read the value with [`Topic::watch`] or [`Topic::values`].
     ///
     /// A key has 1 to 255 bytes of UTF-8 without NUL, `+` or `#`, and a slash separates its levels. A write wins over
     /// every value of its key that this node has seen. Of concurrent writes, the same one wins everywhere: the later,

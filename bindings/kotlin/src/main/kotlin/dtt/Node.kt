@@ -107,7 +107,8 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      * at once, and also looks in the DHT. Otherwise like [join] by name.
      *
      * With an invitation, the call waits until the owner has admitted this node. It fails with `REFUSED` if the
-     * invitation is not valid or the node was removed, and with `NOT_A_MEMBER` if the owner cannot be reached.
+     * invitation is not valid or the node was removed, and with `NOT_A_MEMBER` if the owner cannot be reached. Such a
+     * join needs a log or the option `state_dir`.
      */
     public suspend fun join(
         ticket: Ticket,

@@ -60,7 +60,7 @@ public sealed class TopicForJava {
      * The argument [stores], 1 by default, counts keepers, which are other members with a log. The future completes
      * once that many are connected and have stored the message. If the topic may have no keeper, pass 0: the call then
      * waits for one keeper or, if no reachable keeper would accept the message, for a member without a log to deliver
-     * it.
+     * it. By default, such a member gets no message from more than 3 s before its join.
      *
      * The default [limit] is 30 s. To wait for all of this node's new messages, use [Node.syncReport]. See
      * [Topic.confirm] for the details.
@@ -147,12 +147,12 @@ public sealed class TopicForJava {
      *
      * The future fails with a [DttException] for:
      * - `TIMEOUT`: no response came within [limit].
-     * - `TOO_LARGE`: the request or the response exceeds `maxMessageSize`.
+     * - `TOO_LARGE`: the request, or the response of a member with a higher limit, exceeds `maxMessageSize`.
      * - `INVALID_ARGUMENT`: the id is invalid, or is this node's own.
      * - `CLOSED`: the topic is closed, or closes meanwhile.
      *
      * The future fails with a [RequestException] for:
-     * - `REFUSED`: the handler has refused or failed, or the request is too large for the member.
+     * - `REFUSED`: the handler has refused or failed, or the request or response exceeds the member's limit.
      * - `NOT_A_MEMBER`: the member has left, or cannot be reached.
      * - `UNSUPPORTED`: the member has no handler, or is closing the topic.
      * - `BUSY`: the handler has declined, or too many requests are open.
@@ -218,10 +218,10 @@ public sealed class TopicForJava {
     /**
      * Sets a key's retained value, which replaces the earlier one on every member.
      *
-     * The future completes once the write is in this node's table. With a log, that works offline, and the write
-     * survives a crash of the process. Without a log, the first write waits until the node has caught up with another
-     * member. With [stores], the call also waits for keepers, as `confirm` does. The default [limit] is 30 s. Members
-     * read the value with `watch` or `values`. See [Topic.set] for the details.
+     * The future completes once the write is in this node's table. With a log, that works offline unless the node is
+     * suspended, and the write survives a crash of the process. Without a log, the first write waits until the node has
+     * caught up with another member. With [stores], the call also waits for keepers, as `confirm` does. The default
+     * [limit] is 30 s. Members read the value with `watch` or `values`. See [Topic.set] for the details.
      *
      * The future fails with a [DttException] for:
      * - `INVALID_ARGUMENT`: the key is invalid, or [stores] exceeds 8.
