@@ -52,8 +52,7 @@ def at_home(world: World, members: int, family: str, options: str = "") -> dict[
     for number, match in enumerate([*parts.values(), ""]):
         rules += [f"add counter inet cost part{number}"]
         rules += [f"add rule inet cost parts {match.format(side)} counter name part{number} accept" for side in "sd"]
-    for _ in range(members):
-        world.join(f"{services},{options}" if options else services)
+    hosts = [world.join(f"{services},{options}" if options else services) for _ in range(members)]
     time.sleep(SETTLE)
     for router in routers:
         nft(router, ";".join(rules))
@@ -63,7 +62,24 @@ def at_home(world: World, members: int, family: str, options: str = "") -> dict[
         counters = [it["counter"] for it in json.loads(nft(router, "list counters"))["nftables"] if "counter" in it]
         for name, counter in zip(names, counters, strict=True):
             daily[name] += counter["bytes"] / 1e6 / members / window * 86400
-    return {"MB a day": sum(daily.values())} | {f"MB a day for {name}": part for name, part in daily.items()}
+    figures = {"MB a day": sum(daily.values())} | {f"MB a day for {name}": part for name, part in daily.items()}
+    return figures | {"connections": mean_connections(hosts)}
+
+
+def mean_connections(hosts: list[Host]) -> float:
+    """No statistic has a node's connections, so this closes all nodes at once, and counts the connections that end."""
+    for command in ("begin_logging", "close"):
+        for host in hosts:
+            host.tell(command)
+        for host in hosts:
+            host.answer()
+
+    # The last lines may still be queued.
+    time.sleep(1)
+    ended = [int(host.ask("count_lines", text="a connection has ended")) for host in hosts]
+    if not all(ended):
+        raise ValueError(f"a member has logged the end of no connection: {ended}")
+    return sum(ended) / len(hosts)
 
 
 def nft(namespace: str, command: str) -> str:

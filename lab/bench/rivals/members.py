@@ -79,6 +79,7 @@ class Dtt(Member):
     """The library in $LIBDTT."""
 
     RECEIVED, NEIGHBOR_UP = 1, 2
+    LOG_DEBUG = 4
 
     def __init__(self, options: str = "") -> None:
         super().__init__()
@@ -167,6 +168,18 @@ class Dtt(Member):
     def join_by_name(self, count: int) -> None:
         for number in range(count):
             self.make("dtt_node_join", self.first, b"%4d" % number, c_size_t(4), b"secret", c_size_t(6), None)
+
+    def begin_logging(self) -> None:
+        self.lines: list[bytes] = []
+        signature = ctypes.CFUNCTYPE(None, c_void_p, ctypes.c_int32, ctypes.c_char_p, ctypes.c_char_p)
+        self.logger = signature(lambda _userdata, _level, _target, line: self.lines.append(line))
+        self.call("dtt_log_set_callback", self.LOG_DEBUG, self.logger, None, None)
+
+    def close(self) -> None:
+        self.call("dtt_node_close", self.first)
+
+    def count_lines(self, text: str) -> int:
+        return sum(text.encode() in line for line in self.lines)
 
     def allocated_mib(self) -> float:
         mallinfo = ctypes.CDLL(None).mallinfo2
