@@ -17,7 +17,9 @@ pub(super) fn check(values: &Values<'_>) -> Vec<String> {
         let Some(write) = model.write_of(&change.stamp) else { continue };
         let fault = match change.is_replayed {
             true if is_news(values, change, write) => "is new, and has the flag",
-            false if is_old(values, change, write) => "is old, and lacks the flag",
+            false if is_old(values, change, write) && !was_in_transit(values, change, write) => {
+                "is old, and lacks the flag"
+            }
             _ => continue,
         };
         violations.push(format!("values replayed: {} {fault}: {change:?}", values.name(write)));
@@ -63,4 +65,30 @@ fn is_old(values: &Values<'_>, change: &Change, write: usize) -> bool {
         let has_write = || model.disks.values(keeper, own.started).values.contains(&change.stamp);
         model.is_intact(keeper) && !is_replaced && has_write()
     })
+}
+
+/// "Only a write that reaches the node at once lacks it: one of up to 4 KiB, between connected members."
+///
+/// Whether such a write was still passing between lasting neighbors after the watcher had started.
+fn was_in_transit(values: &Values<'_>, change: &Change, write: usize) -> bool {
+    let trace = values.model.trace;
+    let write = &values.writes[write];
+    if write.stamp.content.is_some_and(|(size, _)| size > 4096) {
+        return false;
+    }
+
+    let is_arrival = |it: &&Change| it.stamp == change.stamp && !it.is_slow && !it.is_replayed && it.at <= change.at;
+    let mut reached = vec![write.process];
+    for arrival in trace.values.changes.iter().filter(is_arrival) {
+        let is_sender = |sender: &usize| trace.were_neighbors(*sender, arrival.process, write.time.start..arrival.at);
+        if arrival.process == change.process || !reached.iter().any(is_sender) {
+            continue;
+        }
+
+        if arrival.at >= trace.processes[change.process].started {
+            return true;
+        }
+        reached.push(arrival.process);
+    }
+    false
 }

@@ -459,3 +459,22 @@ fn only_the_first_write_of_a_leaf_waits_for_a_host() {
     assert_eq!(timing_out(Run::new()), NONE);
     assert_eq!(timing_out(Run::new().write(1, 10, Some(b"a"))), ["values leaves"]);
 }
+
+#[test]
+fn an_old_value_may_lack_the_flag_replayed_only_if_it_was_in_transit_at_the_start() {
+    // The newcomer starts at 50 s, and its ticket names the writer.
+    let run = |size: usize, arrival: u64| {
+        let run = Run::new().with(|run| {
+            run.scenario.members.push(Member::default());
+            run.scenario.ticket_members.push(0);
+        });
+        run.starting(2).write(0, 48, Some(&vec![0; size])).stores(0, 48).sees(1, arrival, 0).sees(2, 52, 0)
+    };
+    let is_reported = |run: Run| run.violated().iter().any(|kind| kind == "values replayed");
+
+    assert!(!is_reported(run(4096, 51)));
+    assert!(is_reported(run(4097, 51)), "a large value is fetched");
+    assert!(is_reported(run(4096, 49)), "it had arrived before the start");
+    assert!(is_reported(run(4096, 53)), "the newcomer had it first");
+    assert!(is_reported(run(4096, 51).apart()), "the other member has fetched it");
+}

@@ -122,3 +122,21 @@ fn a_stale_ticket_does_not_make_a_new_value_replayed() {
         }
     });
 }
+
+#[test]
+fn a_write_that_is_in_transit_at_the_join_is_a_change_unless_it_has_to_be_fetched() {
+    simulate(async |mut world| {
+        for (size, is_replayed) in [(100, false), (LARGE, true)] {
+            let machine = Machine::new(&mut world);
+            machine.set_distance(seconds(0.5));
+            let writer = machine.found().await;
+            let hub = world.peer().await.meet(&writer).await;
+            sleep(seconds(10.0)).await;
+
+            writer.call(move |topic| async move { topic.set("door", vec![0; size]).await.unwrap() }).await;
+
+            let newcomer = world.peer().await.meet(&hub).await;
+            assert_eq!(is_next_replayed(&watch(&newcomer).await).await, is_replayed, "{size} bytes");
+        }
+    });
+}
