@@ -1,7 +1,7 @@
 //! The native half of the Node.js package `dtt`. Programs use `node/lib`, which uses this.
 //!
 //! There is one rule: **no thread of the engine ever calls JavaScript, and JavaScript never waits.** Whatever may have to wait has a
-//! method that answers at once. If there is nothing yet, it leaves a number with the [`wakes::Wakes`] of its thread. When something
+//! method that answers at once. If there is nothing yet, it leaves a number with the `Wakes` of its thread. When something
 //! has come, the engine's thread rings, the event loop hears of the numbers, and the program takes what is there.
 
 #![expect(

@@ -2,7 +2,7 @@
 //!
 //! There is one rule: **no thread of the engine ever touches Python.** Such a thread would wait for the interpreter's
 //! lock while it holds locks that others need, and the end of the interpreter would stop it in the middle of Rust code.
-//! So the engine puts its messages into a [`mailbox`]: a queue is no longer empty, a call is done, there is a line for
+//! So the engine puts its messages into a `mailbox`: a queue is no longer empty, a call is done, there is a line for
 //! the log or a question to a rotation. Threads of Python empty the mailbox. They stop when the interpreter begins to
 //! end.
 
