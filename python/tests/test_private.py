@@ -106,6 +106,8 @@ def test_whoever_comes_late_gets_the_history(testnet: dtt.Testnet, history: int 
             for n in range(3):
                 await a.broadcast(b"%d" % n)
             await messages(b, 3)
+            # Latency makes a message look younger, and one that looks younger than the join comes in any case.
+            await asyncio.sleep(2)
             async with late.join(a.ticket(), history=history) as topic:
                 expected = [b"1", b"2"] if history == 2 else [b"0", b"1", b"2"]
                 heard: list[dtt.Received] = []
