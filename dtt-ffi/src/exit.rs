@@ -2,8 +2,12 @@
 
 /// A linker takes the handler from the static library only if something refers to it.
 pub(crate) fn link_handler() {
-    #[cfg(unix)]
+    #[cfg(all(unix, not(target_vendor = "apple")))]
     std::hint::black_box(&HANDLER);
+
+    // A linker may turn Apple's initializers into offsets, and then refuses a reference to one. This function is in the same object file.
+    #[cfg(target_vendor = "apple")]
+    std::hint::black_box(register as extern "C" fn());
 }
 
 /// The lowest priority runs last, and those of programs begin at 101. That matters with the static library.
@@ -19,6 +23,7 @@ static HANDLER: extern "C" fn() = dtt_embed::exit::close_nodes;
 static HANDLER: extern "C" fn() = register;
 
 #[cfg(target_vendor = "apple")]
+#[inline(never)]
 extern "C" fn register() {
     dtt_embed::exit::register();
 }
