@@ -22,6 +22,6 @@ android {
 kotlin { compilerOptions { jvmTarget.set(JvmTarget.JVM_17) } }
 
 dependencies {
-    implementation("dtt:dtt-android:0.1.9")
+    implementation("dtt:dtt-android:0.1.10")
     androidTestImplementation("androidx.test:runner:1.6.2")
 }
