@@ -52,6 +52,8 @@ class Served:
     """What is wrong with its ticket."""
     echo: Echo | None = None
     failure: JoinFailure | None = None
+    is_kept: bool = False
+    """Whether ``dtt keep`` or ``dtt mqtt`` stores the topic."""
 
 
 @dataclass(frozen=True)

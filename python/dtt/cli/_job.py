@@ -47,6 +47,14 @@ class Host:
     command goes on with another node."""
     track: Callable[[_dtt.Call[Any]], _dtt.Call[Any]] = _untracked
     """Lets the holder cancel a call that is not one of ``topic``."""
+    is_keeper: bool = False
+    """Whether the node is that of ``dtt keep`` or ``dtt mqtt``. Its log then counts as one store."""
+
+    def other_stores(self, stores: int) -> int | None:
+        """The ``stores`` to ask of other members for a ``--stores``. None if this node's log is enough."""
+        if not self.is_keeper:
+            return stores
+        return stores - 1 if stores > 1 else None
 
     def acquire(self) -> Host:
         return self
