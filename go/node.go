@@ -220,8 +220,10 @@ type SyncReport struct {
 // "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
 // "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more.
 //
-// Members without a log can complete the call too. If you depend on a keeper, name it in [WithDeliveryKeepers], or
-// check KeeperAnswered, which says whether one has answered on every topic.
+// A member that has a message only in memory can complete the call too. KeeperAnswered says whether a keeper has
+// answered on every topic, and is true even if that keeper has declined the message. So delete your own copy only after
+// [Topic.Confirm] has succeeded for one or more stores, or after a complete call with [WithDeliveryKeepers] set to
+// keepers other than this node.
 //
 // A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
 // the time limit. A canceled context is an error.

@@ -737,8 +737,10 @@ dtt_status_t dtt_node_sync(const dtt_node_t *node,
 // "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more. Free `outcome` with
 // dtt_string_free.
 //
-// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or check
-// `keeper_answered`, which says whether one has answered on every topic.
+// A member that has a message only in memory can complete the call too. `keeper_answered` says whether a keeper has
+// answered on every topic, and is true even if that keeper has declined the message. So delete your own copy only
+// after dtt_topic_confirm has succeeded for one or more stores, or after a complete call with `delivery.keepers` set
+// to keepers other than this node.
 //
 // A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
 // the time limit.

@@ -36,7 +36,7 @@ class SyncReport:
     names."""
     keeper_answered: bool
     """Whether, on every topic, another member that is a keeper answered the call's catch-up or has confirmed its
-    messages."""
+    messages. A keeper that declines a message has answered too, so this does not show that a message is stored."""
 
 
 class BaseNode:
@@ -322,8 +322,10 @@ class Node(BaseNode):
         ``"table_full"``, ``"values_unconfirmed"``, ``"topic_closed"`` and ``"log_failed"``, and later versions may add
         more.
 
-        Members without a log can complete the call too. If you depend on a keeper, name it in ``delivery.keepers``, or
-        check :attr:`SyncReport.keeper_answered`, which says whether one has answered on every topic.
+        A member that has a message only in memory can complete the call too. :attr:`SyncReport.keeper_answered` says
+        whether a keeper has answered on every topic, and is true even if that keeper has declined the message. So
+        delete your own copy only after :meth:`Topic.confirm` has succeeded for one or more stores, or after a complete
+        call with ``delivery.keepers`` set to keepers other than this node.
 
         A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which
         adds to the time limit.
@@ -336,14 +338,14 @@ class Node(BaseNode):
 
         .. code-block:: python
 
-            hers = await ada.join("home", secret="our secret")
+            hers = await ada.join("home", secret="our secret", options=f"delivery.keepers={bob.id}")
             his = await bob.join("home", secret="our secret", log="bob.log")
             await hers.broadcast("door open")
 
             report = await ada.sync_report(30)
             while report.outcome in ("timed_out", "interrupted", "keeper_lost"):
                 report = await ada.sync_report(30)
-            print(report.outcome, report.keeper_answered)  # prints: complete True
+            print(report.outcome)  # prints: complete
         """
         return SyncReport(*await _wait.result(self._running().sync_report(seconds("timeout", timeout))))
 

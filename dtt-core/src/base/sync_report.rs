@@ -7,7 +7,7 @@ pub struct SyncReport {
     /// Why the call has ended.
     pub outcome: SyncOutcome,
     /// Whether, on every topic, another member that is a keeper has answered the call. A leaf that asks nobody goes by whether a keeper
-    /// has stored what it has published.
+    /// has stored what it has published. A keeper that declines a message has answered too, so this does not show that a message is stored.
     pub keeper_answered: bool,
 }
 

@@ -145,8 +145,10 @@ impl Node {
     /// Call it again after `TimedOut`, `Interrupted` or `KeeperLost`. Do not repeat it blindly: only one call reports
     /// `MessagesLost`, and the next can be complete without those messages. [`SyncOutcome`] has the other outcomes.
     ///
-    /// Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or
-    /// check [`SyncReport::keeper_answered`], which says whether one has answered on every topic.
+    /// A member that has a message only in memory can complete the call too. [`SyncReport::keeper_answered`] says
+    /// whether a keeper has answered on every topic, and is true even if that keeper has declined the message. So
+    /// delete your own copy only after [`crate::Topic::confirm`] has succeeded for one or more stores, or after a
+    /// complete call with `delivery.keepers` set to keepers other than this node.
     ///
     /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which
     /// adds to the time limit. Calls may overlap, and a canceled call changes nothing for the others.
@@ -169,7 +171,9 @@ impl Node {
     /// let log = LogConfig::builder().path(Some(folder.join("bob.log"))).build();
     /// let with_log = JoinOptions::default().config(TopicConfig::builder().log(log).build());
     /// let _keeper = bob.join("home", "our secret", with_log).await?;
-    /// let hers = alice.join("home", "our secret", JoinOptions::default()).await?;
+    /// let delivery = DeliveryConfig::builder().keepers(vec![bob.id()]).build();
+    /// let with_keeper = JoinOptions::default().config(TopicConfig::builder().delivery(delivery).build());
+    /// let hers = alice.join("home", "our secret", with_keeper).await?;
     /// hers.broadcast("door open").await?;
     ///
     /// let report = loop {
@@ -180,7 +184,6 @@ impl Node {
     ///     }
     /// };
     /// assert_eq!(report.outcome, SyncOutcome::Complete);
-    /// assert!(report.keeper_answered);
     /// # alice.close().await;
     /// # bob.close().await;
     /// # std::fs::remove_dir_all(folder)?;
