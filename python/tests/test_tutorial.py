@@ -41,7 +41,7 @@ class Terminals:
         process = subprocess.Popen(
             ["sh", "-c", f"exec {line}" if line.startswith("dtt") else line],
             cwd=home,
-            env=self.environment | {"XDG_STATE_HOME": str(home)},
+            env=self.environment | {"XDG_STATE_HOME": str(home), "HOME": str(home)},
             stdin=subprocess.PIPE if line.startswith("dtt chat") else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             bufsize=0,
