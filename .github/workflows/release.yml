@@ -47,7 +47,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
-      - uses: gradle/actions/setup-gradle@v4
+      - uses: gradle/actions/setup-gradle@v5
         with:
           gradle-version: "9.3.1"
       - run: tools/dist/aar
@@ -112,7 +112,7 @@ jobs:
           pattern: part-*
           merge-multiple: true
           path: target/dist/packages
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: >-
           sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap debian-archive-keyring
           musl clang llvm wine gcc-mingw-w64-x86-64-posix
