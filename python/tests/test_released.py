@@ -22,7 +22,7 @@ from dtt.cli import _messages, _old
 
 RELEASED = Path(__file__).parents[2] / "tests/released"
 #: Oldest first. Each has only the programs that no earlier one has.
-RELEASES = ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8"]
+RELEASES = ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8", "e4bcf0ad"]
 PROGRAMS = [path for commit in RELEASES for path in sorted(RELEASED.glob(f"{commit}/python/*.py"))]
 PAGES = [path for path in PROGRAMS if "docs_" in path.name or "readme_" in path.name]
 APPLICATIONS = ("shared_list", "team_drop", "work_queue", "fleet", "dashboard", "file_transfer")

@@ -9,13 +9,17 @@ import json
 import os
 import shutil
 import subprocess
+import sys
+import time
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
+from clocks import needs_faketime, with_clock
 from conftest import PATIENCE
 from test_cli import DTT, dtt_command, here
+from test_cli_keeper import says
 from test_cli_scripts import messages
 
 import dtt
@@ -29,10 +33,26 @@ KEYS = {"owner": 1, "writer": 2, "reader": 3}
 KEEP_DAYS = 36500
 #: Release 5 kept a log's access list in files beside it.
 with_access_files = pytest.mark.parametrize("folder", ["ffc4d814"], indirect=True)
-with_values = pytest.mark.parametrize("folder", ["7d65a64c", "80433a76", "b5c4cdb8"], indirect=True)
+with_values = pytest.mark.parametrize("folder", ["7d65a64c", "80433a76", "b5c4cdb8", "e4bcf0ad"], indirect=True)
+with_fleet = pytest.mark.parametrize("folder", ["e4bcf0ad"], indirect=True)
+#: Nothing answers there.
+NO_DHT = "127.0.0.1:1"
+#: Prints whom each device finds with a ticket that names nobody. The keeper has a new log, so it knows no device to dial.
+FLEET = f"""
+import json, pathlib, dtt.blocking
+written = json.loads(pathlib.Path("fleet.json").read_text())
+ticket = dtt.Ticket(pathlib.Path("ticket").read_text().strip())
+key = pathlib.Path("keeper/key").read_bytes()
+config = dtt.Testnet.node_config_for("{NO_DHT}")
+with dtt.blocking.Node(config, secret_key=key, bind_addresses=["127.0.0.1:%d" % written["port"]]) as keeper:
+    kept = keeper.join(ticket, log="new.log")
+    for options in written["devices"].values():
+        with dtt.blocking.Node(config.with_options(options)) as device:
+            print(*device.join(ticket, timeout={PATIENCE}).neighbors)
+"""
 
 
-@pytest.fixture(params=["ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8"])
+@pytest.fixture(params=["ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8", "e4bcf0ad"])
 def folder(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """A copy of a release's data, since opening the files may change them."""
     return Path(shutil.copytree(RELEASED / request.param / "data", tmp_path / "data"))
@@ -161,3 +181,36 @@ def test_the_command_reports_a_log_without_its_list_and_takes_one_from_a_member(
         listed = run("list", "--key-file", str(folder / "key"), "--list-from", str(node.id), *here(testnet))
         assert f"{node.id}\twriter" in listed.stdout, listed
     assert run("log", "check").returncode == 0
+
+
+@with_fleet
+def test_a_keeper_has_its_limits_and_its_messages(testnet: dtt.Testnet, folder: Path) -> None:
+    fleet = folder / "fleet"
+    written = json.loads((fleet / "fleet.json").read_text())
+    words = ["keep", "--dir", "keeper", "--no-lan", "--bootstrap", NO_DHT, "ticket"]
+    for _start in range(2):
+        with subprocess.Popen([*DTT, *words], cwd=fleet, stderr=subprocess.PIPE) as keeper:
+            try:
+                announcement = says(keeper, "the limits of each topic")
+            finally:
+                keeper.terminate()
+                keeper.wait(PATIENCE)
+        assert all(limit in announcement for limit in written["limits"]), announcement
+
+    ticket = dtt.Ticket((fleet / "ticket").read_text().strip())
+    with blocking.Node(testnet.node_config()) as node:
+        topic = node.join(ticket, log=fleet / "keeper/messages", options=",".join(written["limits"]))
+        stored = [it.content.decode() if isinstance(it, dtt.Received) else it for it in topic.stored_after(0)]
+    assert stored == list(written["devices"])
+
+
+@with_fleet
+@needs_faketime
+def test_devices_dial_the_keeper_that_they_saved(folder: Path) -> None:
+    fleet = folder / "fleet"
+    written = json.loads((fleet / "fleet.json").read_text())
+    # Saved peers expire, so the members run an hour after the files were written.
+    clock = with_clock(FAKETIME=f"{written['written_at'] + 3600 - int(time.time()):+}")
+    found = subprocess.check_output([*clock, sys.executable, "-c", FLEET], cwd=fleet, text=True)
+    keeper_id = dtt.SecretKey((fleet / "keeper/key").read_bytes()).id
+    assert found.split() == [str(keeper_id)] * 2

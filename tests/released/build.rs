@@ -2,8 +2,8 @@
 
 use std::{fmt::Write, fs, path::Path};
 
-const RELEASES: [&str; 8] =
-    ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8"];
+const RELEASES: [&str; 9] =
+    ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c", "80433a76", "b5c4cdb8", "e4bcf0ad"];
 
 /// What a program of that time has to change, since Rust has no second name for it: the commit, the old text and the new one.
 const CHANGES: [(&str, &str, &str); 3] = [

@@ -791,6 +791,7 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
 }
 PAIRS["80433a76"] = [both_ways, two_keepers, *PAIRS["7d65a64c"]]
 PAIRS["b5c4cdb8"] = PAIRS["80433a76"]
+PAIRS["e4bcf0ad"] = PAIRS["80433a76"]
 LAST = list(PAIRS)[-1]
 
 

@@ -293,6 +293,11 @@ async fn logs_of_b5c4cdb8_open_whole() {
     listed_logs_open_whole("b5c4cdb8").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_e4bcf0ad_open_whole() {
+    listed_logs_open_whole("e4bcf0ad").await;
+}
+
 async fn listed_logs_open_whole(commit: &str) {
     let (testnet, folder) = (Testnet::new().unwrap(), Folder::new(commit));
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/released/{commit}/data"));

@@ -10,6 +10,7 @@
 #![doc = include_str!("../7d65a64c/rust/names.md")]
 #![doc = include_str!("../80433a76/rust/names.md")]
 #![doc = include_str!("../b5c4cdb8/rust/names.md")]
+#![doc = include_str!("../e4bcf0ad/rust/names.md")]
 
 use std::process::{ExitCode, Termination};
 

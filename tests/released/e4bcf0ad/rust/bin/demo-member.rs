@@ -1,0 +1,94 @@
+//! A member in the acts of `demo --acts`. It has a log, and resumes where its last process ended.
+//!
+//! usage: demo-member FOLDER NAME TOPIC BOOTSTRAP     (the secret is the environment variable `DTT_DEMO_SECRET`)
+//!
+//! It publishes each line of its input, and ends when that ends. It prints `heard NAME: TEXT` for each message of another member,
+//! and one line for the result of its first search: `found` or `alone`.
+
+use std::{fs, io::ErrorKind, path::Path, process::ExitCode, time::Duration};
+
+use anyhow::Result;
+use dtt_core::{Event, JoinOptions, LogConfig, Node, Testnet, Topic, TopicConfig, parse};
+use dtt_examples::{Input, Usage, arguments};
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    dtt_examples::init_logging();
+    dtt_examples::finish(member().await)
+}
+
+async fn member() -> Result<()> {
+    let usage = "DTT_DEMO_SECRET=... demo-member FOLDER NAME TOPIC BOOTSTRAP";
+    let [folder, name, topic, bootstrap] = arguments(usage)?;
+    let secret = std::env::var("DTT_DEMO_SECRET").map_err(|_| Usage(usage))?;
+    let bootstrap = parse::bootstrap_list(&bootstrap)?;
+    let log_file = Path::new(&folder).join(format!("{name}.log"));
+    let cursor_file = log_file.with_extension("cursor");
+
+    let log = LogConfig::builder().path(Some(log_file)).build();
+    let config = TopicConfig::builder().dht_config(Testnet::dht_config_for(&bootstrap)).log(log).build();
+    let node = Node::spawn(Testnet::node_config_for(&bootstrap).build()).await?;
+    let topic = node.join(topic, secret, JoinOptions::default().config(config)).await?;
+    let mut events = topic.subscribe_after(load_cursor(&cursor_file)?)?;
+    println!("{}", first_search(&topic).await);
+
+    let prefix = format!("{name}: ");
+    let mut input = Input::read();
+    loop {
+        tokio::select! {
+            line = input.line() => match line {
+                Some(text) => topic.broadcast(format!("{prefix}{text}")).await?,
+                None => break,
+            },
+            event = events.next() => match event {
+                Some(Event::Received(message)) => {
+                    // The demo may kill this process as soon as it has read the line, so the cursor comes first.
+                    if let Some(cursor) = message.cursor {
+                        save_cursor(&cursor_file, cursor)?;
+                    }
+
+                    let text = String::from_utf8_lossy(&message.content);
+                    if !text.starts_with(&prefix) {
+                        println!("heard {text}");
+                    }
+                }
+                Some(_) => {}
+                None => break,
+            },
+        }
+    }
+
+    node.close().await;
+    Ok(())
+}
+
+/// A node reads the topic's records in the DHT before it stores its own.
+async fn first_search(topic: &Topic) -> &'static str {
+    loop {
+        let stats = topic.stats();
+        if stats.first_record.is_some() || stats.first_neighbor.is_some() {
+            return "found";
+        }
+        if stats.first_store.is_some() {
+            return "alone";
+        }
+
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+fn load_cursor(file: &Path) -> Result<u64> {
+    match fs::read_to_string(file) {
+        Ok(text) => Ok(text.parse()?),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// With a rename, a kill leaves either the old cursor or the new one.
+fn save_cursor(file: &Path, cursor: u64) -> Result<()> {
+    let new = file.with_extension("new");
+    fs::write(&new, cursor.to_string())?;
+    fs::rename(new, file)?;
+    Ok(())
+}
