@@ -20,7 +20,7 @@ INSTALL = PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTD
 .PHONY: help demo test install wheel doc
 .PHONY: chat testnet demo-all demo-web
 .PHONY: lint test-all test-engine test-c test-python test-kotlin test-swift test-web test-windows
-.PHONY: simulate sim netlab interop hearing deadlines fuzz mutants soak
+.PHONY: simulate compare sim netlab interop hearing deadlines fuzz mutants soak
 .PHONY: bench
 .PHONY: library jar web dist dist-wheel dist-check
 .PHONY: options header bindings
@@ -140,6 +140,12 @@ simulate: ## Whole nodes in virtual time, with faults by a seed, checked against
 	@tools/need cargo cc
 	@$(BUILD) $(OPTIMIZED) --bin dtt-lab-delivery
 	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000) $(if $(WITH),--with $(WITH))
+
+compare: ## Today's Python package beside the last release, in stories drawn by a seed: SEEDS=0..100 AGAINST=last NEW=today (root)
+	@tools/need cargo cc git ip nft python3 unshare
+	@$(BUILD) --workspace --bin dtt-lab-net
+	@$(BUILD) --lib
+	@tools/lab/compare $(or $(NEW),today) $(or $(AGAINST),last) $(if $(SEEDS),--seeds $(SEEDS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(RUNS),--runs $(RUNS))
 
 RULES = dtt
 

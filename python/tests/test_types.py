@@ -51,6 +51,7 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
             "../tools/test/suites.py",
             "../lab/fuzz/corpus.py",
         ],
+        ["../lab/compare"],
         ["tests", "../tests/conformance"],
         ["--platform", "win32", "dtt", "tests/test_windows.py"],
     ],
@@ -78,6 +79,6 @@ def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
     where += ["../lab/bench/sessions.py", "../lab/bench/backup.py", "../lab/bench/addresses.py", "../tools/manual"]
     where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
-    where += ["../lab/fuzz/corpus.py", "../tools/test/suites.py"]
+    where += ["../lab/fuzz/corpus.py", "../tools/test/suites.py", "../lab/compare"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)

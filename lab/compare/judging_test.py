@@ -1,0 +1,124 @@
+#!/usr/bin/env python3
+"""The verdicts of `make compare`, and the stories that it draws. No member runs here."""
+
+import argparse
+import contextlib
+import io
+import tempfile
+import unittest
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+from unittest import mock
+
+import campaign
+import judging
+import running
+import stories
+from judging import Grade, Result, Verdict
+
+FINE = Result("complete", seconds=1)
+TIMEOUT = Result("timed_out", Grade.FAILED, seconds=35)
+UNTRUE = Result("complete but not stored", Grade.UNTRUE, missing=1)
+HANG = Result("sync did not end", Grade.NO_ANSWER)
+
+
+def verdict(new: list[Result], old: list[Result]) -> Verdict:
+    return judging.overall(judging.compare([{"sync": it} for it in new], [{"sync": it} for it in old]))
+
+
+class Verdicts(unittest.TestCase):
+    def test_truth_comes_before_progress_and_progress_before_time(self) -> None:
+        best_first = [FINE, replace(FINE, seconds=30), replace(FINE, missing=1), TIMEOUT, UNTRUE, HANG]
+        for index, better in enumerate(best_first):
+            self.assertEqual(verdict([better] * 3, [better] * 3), Verdict.SAME)
+            for worse in best_first[index + 1 :]:
+                self.assertEqual(verdict([worse] * 3, [better] * 3), Verdict.WORSE)
+                self.assertEqual(verdict([better] * 3, [worse] * 3), Verdict.BETTER)
+
+    def test_two_of_three_runs_must_be_worse_than_all_others(self) -> None:
+        self.assertEqual(verdict([TIMEOUT, TIMEOUT, FINE], [FINE] * 3), Verdict.WORSE)
+        self.assertEqual(verdict([TIMEOUT, FINE, FINE], [FINE] * 3), Verdict.VARIES)
+        self.assertEqual(verdict([TIMEOUT] * 3, [FINE, FINE, TIMEOUT]), Verdict.VARIES)
+
+    def test_among_more_runs_one_outlier_hides_nothing(self) -> None:
+        self.assertEqual(verdict([TIMEOUT] * 6, [FINE] * 5 + [TIMEOUT]), Verdict.WORSE)
+
+    def test_a_call_is_slower_only_beyond_the_margin(self) -> None:
+        old = [replace(FINE, seconds=10)]
+        self.assertEqual(verdict([replace(FINE, seconds=23)], old), Verdict.SAME)
+        self.assertEqual(verdict([replace(FINE, seconds=23.1)], old), Verdict.WORSE)
+
+    def test_another_error_is_only_different(self) -> None:
+        self.assertEqual(verdict([replace(TIMEOUT, text="keeper_lost")], [TIMEOUT]), Verdict.DIFFERENT)
+
+    def test_without_a_server_only_an_untrue_answer_is_worse(self) -> None:
+        fine, timeout, untrue = ([replace(it, is_served=False)] for it in (FINE, TIMEOUT, UNTRUE))
+        self.assertEqual(verdict(timeout, fine), Verdict.DIFFERENT)
+        self.assertEqual(verdict(untrue, timeout), Verdict.WORSE)
+
+    def test_an_improvement_hides_no_regression(self) -> None:
+        findings = judging.compare([{"a": FINE, "b": TIMEOUT, "c": FINE}], [{"a": UNTRUE, "b": FINE}])
+        self.assertEqual([finding.verdict for finding in findings], [Verdict.BETTER, Verdict.WORSE])
+        self.assertEqual(judging.overall(findings), Verdict.WORSE)
+
+    def test_answers_are_graded_by_what_was_published(self) -> None:
+        self.assertEqual(judging.grade_receipt("complete", {"a"}, {"a", "b"}).grade, Grade.FINE)
+        self.assertEqual(judging.grade_receipt("complete", {"a", "b"}, {"a"}).grade, Grade.UNTRUE)
+        self.assertEqual(judging.grade_messages(["a"], {"a", "b"}).missing, 1)
+        self.assertEqual(judging.grade_messages(["a", "a"], {"a"}).grade, Grade.UNTRUE)
+        self.assertEqual(judging.grade_values({"k": 1}, {"k": 2}, {"k"}), Result(missing=1))
+        self.assertEqual(judging.grade_values({}, {"k": 2}, set()), Result(missing=1))
+        self.assertEqual(judging.grade_values({}, {"k": 2}, {"k"}).grade, Grade.UNTRUE)
+
+
+class Campaigns(unittest.TestCase):
+    def campaign(self, step: str, **results: Result | None) -> tuple[bool, Counter[str]]:
+        """Whether a campaign passes if each build has this result, and how often each build has run. The new build is first."""
+        started = []
+
+        def run(story: stories.Story, server: Path) -> judging.Run:
+            started.append(server.name)
+            result = results[server.name]
+            if result is None:
+                raise OSError("the network has not started")
+            return {running.ENDING: Result(), step: result}
+
+        new, *older = (campaign.Build(name, Path(name)) for name in results)
+        with (
+            tempfile.TemporaryDirectory() as folder,
+            mock.patch.object(campaign, "REPORTS", Path(folder)),
+            mock.patch.object(running, "run", run),
+            contextlib.redirect_stdout(io.StringIO()),
+        ):
+            has_passed = campaign.run_campaign([0], new, older, jobs=1, least_runs=1)
+        return has_passed, Counter(started)
+
+    def test_only_builds_that_differ_run_three_times(self) -> None:
+        self.assertEqual(self.campaign("sync", new=FINE, old=FINE), (True, {"new": 1, "old": 1}))
+        self.assertEqual(self.campaign("sync", new=FINE, a=FINE, b=UNTRUE), (True, {"new": 3, "a": 1, "b": 3}))
+        self.assertEqual(self.campaign("sync", new=TIMEOUT, a=FINE, b=UNTRUE), (False, {"new": 3, "a": 3, "b": 3}))
+
+    def test_a_story_that_does_not_run_to_its_end_fails(self) -> None:
+        self.assertFalse(self.campaign(running.ENDING, new=HANG, old=HANG)[0])
+        self.assertFalse(self.campaign("sync", new=FINE, old=None)[0])
+
+    def test_a_campaign_needs_seeds(self) -> None:
+        self.assertEqual(campaign.parse_seeds("3..5,9,4"), [3, 4, 9])
+        for text in "", "5..5", "1-3":
+            self.assertRaises(argparse.ArgumentTypeError, campaign.parse_seeds, text)
+
+
+class Stories(unittest.TestCase):
+    def test_each_seed_has_its_own_story(self) -> None:
+        self.assertEqual(stories.draw(7), stories.draw(7))
+        self.assertEqual(len({repr(replace(stories.draw(seed), seed=0)) for seed in range(100)}), 100)
+
+    def test_a_campaign_draws_every_action_that_can_run_and_no_other(self) -> None:
+        chapters = [chapter for seed in range(100) for chapter in stories.draw(seed).chapters]
+        drawn = {f"do_{step.action}" for chapter in chapters for step in chapter}
+        self.assertEqual(drawn, {name for name in vars(running._Runner) if name.startswith("do_")})
+
+
+if __name__ == "__main__":
+    unittest.main()

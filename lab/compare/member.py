@@ -1,0 +1,174 @@
+"""The members of one build, which PYTHONPATH selects. It uses only calls that release 8 has.
+
+Starting Python and importing dtt costs more than most members do afterward. So this program imports dtt once, and forks a
+member for each connection. A member answers each line of JSON with one line. The program ends when its input ends.
+
+usage: member.py SOCKET
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import json
+import logging
+import os
+import resource
+import select
+import socketserver
+import sys
+import time
+from typing import Any
+
+import dtt
+from dtt import blocking
+
+CLONE_NEWNET = 0x40000000
+
+
+def label_of(content: bytes) -> str:
+    """A message is a label, padded with spaces."""
+    return content.rstrip().decode()
+
+
+def versions_of(values: dict[str, dtt.Value]) -> dict[str, int]:
+    return {key: int(value.content or b"0") for key, value in values.items()}
+
+
+class Program:
+    """Each method is a command."""
+
+    node: blocking.Node
+    topic: blocking.Topic
+    events: dtt.Events
+    last_message: dtt.MessageId
+
+    def __init__(self) -> None:
+        self.cursor: int | None = None
+        self.stored_labels: list[str] = []
+
+    def enter(self, namespace: str) -> int:
+        """Moves this process to its host, and returns the process id."""
+        # Linux shares the processor among sessions first. In a common session, a busy story would delay its build's other stories.
+        os.setsid()
+        with open(f"/run/netns/{namespace}") as file:
+            if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), f"cannot enter {namespace}")
+        return os.getpid()
+
+    def create_ticket(self) -> str:
+        return str(dtt.Ticket.create())
+
+    def start_node(self, options: str, key: str | None) -> dict[str, Any]:
+        secret_key = dtt.SecretKey(bytes.fromhex(key)) if key else None
+        self.node = blocking.Node(dtt.NodeConfig(secret_key=secret_key).with_options(options)).start()
+        return {"node_id": str(self.node.id), "addresses": list(self.node.address.ip_addresses)}
+
+    def join(self, ticket: str, role: str, timeout: float) -> None:
+        self.topic = self.node.join(dtt.Ticket(ticket))
+        self.cursor = None
+        self.stored_labels = []
+        if role == "server":
+            self.topic.on_request(lambda request: request.content)
+        elif role == "reader":
+            self.events = self.topic.events(timeout)
+
+    def close(self) -> None:
+        self.node.close()
+
+    def invite(self) -> str:
+        return str(self.topic.ticket(addresses=True))
+
+    def join_peers(self, node_id: str, addresses: list[str]) -> None:
+        self.topic.join_peers(dtt.NodeAddr(dtt.NodeId(node_id), ip_addresses=addresses))
+
+    def joined(self, timeout: float) -> None:
+        self.topic.joined(timeout)
+
+    def publish(self, labels: list[str], size: int) -> None:
+        for label in labels:
+            self.last_message = self.topic.post(label.ljust(size).encode())
+
+    def confirm(self, timeout: float) -> None:
+        self.topic.confirm(self.last_message, timeout=timeout)
+
+    def sync(self, timeout: float) -> str:
+        return self.node.sync_report(timeout).outcome
+
+    def set(self, key: str, version: int, stores: int, timeout: float) -> None:
+        self.topic.set(key, str(version), stores=stores, timeout=timeout)
+
+    def values(self, keys: str, timeout: float) -> dict[str, int]:
+        return versions_of(self.topic.values(keys, timeout=timeout))
+
+    def local_values(self) -> dict[str, int]:
+        return versions_of(self.topic.values(wait=False))
+
+    def request(self, node_id: str, timeout: float) -> None:
+        self.topic.request(dtt.NodeId(node_id), b"ping", timeout)
+
+    def read(self, pause: float) -> list[str]:
+        """The subscriber's messages, up to the end of the history or of a closed topic's queue."""
+        labels = []
+        for event in self.events:
+            if isinstance(event, dtt.HistoryEnd):
+                break
+            if isinstance(event, dtt.Received):
+                labels.append(label_of(event.content))
+                time.sleep(pause)
+        return labels
+
+    def stored(self) -> list[str]:
+        """The messages that the log has had in this run. Each call reads only the new ones."""
+        for event in self.topic.stored_after(self.cursor):
+            if isinstance(event, dtt.Received):
+                self.stored_labels.append(label_of(event.content))
+                self.cursor = event.cursor
+        return self.stored_labels
+
+    def backup(self, path: str) -> None:
+        self.topic.backup(path)
+
+    def fill_disk(self) -> None:
+        """Makes every write fail. On a small file system, megabytes of messages would first have to fill the log's free pages."""
+        resource.setrlimit(resource.RLIMIT_FSIZE, (0, resource.RLIM_INFINITY))
+
+    def free_disk(self) -> None:
+        resource.setrlimit(resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+
+
+class Handler(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        # An interrupted campaign takes no more answers.
+        with contextlib.suppress(ConnectionError):
+            self.answer_commands()
+
+    def answer_commands(self) -> None:
+        program = Program()
+        for line in self.rfile:
+            command, arguments = json.loads(line)
+            try:
+                answer = {"result": getattr(program, command)(**arguments)}
+            except dtt.DttError as error:
+                answer = {"error": type(error).__name__, "reason": str(error)}
+            except Exception as error:
+                answer = {"bug": repr(error)}
+            self.wfile.write(json.dumps(answer).encode() + b"\n")
+
+
+class Server(socketserver.ForkingMixIn, socketserver.UnixStreamServer):
+    max_children = request_queue_size = 4096
+
+
+def main() -> None:
+    # The stories provoke warnings, which would bury the campaign's report.
+    logging.disable()
+    with Server(sys.argv[1], Handler) as server:
+        print("ready", flush=True)
+        while sys.stdin.fileno() not in select.select([server.fileno(), sys.stdin.fileno()], [], [])[0]:
+            server.handle_request()
+            server.collect_children()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,103 @@
+"""The processes of a run: the lab's switch, and the members that `member.py` forks."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+#: After this many seconds, a call counts as one that never ends. Every timeout in a story is far shorter.
+HANG_LIMIT = 240
+
+
+class CallError(Exception):
+    """dtt has raised an error in a member's process."""
+
+    def __init__(self, kind: str, reason: str) -> None:
+        super().__init__(reason)
+        self.kind = kind
+
+
+class NoAnswerError(Exception):
+    """A member's call did not end, or its process died."""
+
+
+@contextlib.contextmanager
+def _service(command: list[str], **environment: str) -> Iterator[str]:
+    """Runs a program that ends with its input, and gives its first line. In its own session it survives Ctrl-C, and cleans up."""
+    pipe = subprocess.PIPE
+    with subprocess.Popen(
+        command, stdin=pipe, stdout=pipe, text=True, env=os.environ | environment, start_new_session=True
+    ) as process:
+        assert process.stdout is not None
+        line = process.stdout.readline()
+        if not line:
+            raise RuntimeError(f"{' '.join(command)} has not started")
+        yield line
+
+
+@contextlib.contextmanager
+def hosts(count: int, delay_ms: int, mbit: int) -> Iterator[list[tuple[str, str]]]:
+    """The namespace and the IP address of each host, on a switch without a way out."""
+    with _service([os.environ["DTT_LAB_NET"], "hosts", str(count), str(delay_ms), "0", str(mbit)]) as line:
+        yield [(namespace, f"10.77.0.{number}") for number, namespace in enumerate(line.split(), 1)]
+
+
+@contextlib.contextmanager
+def fork_server(package: Path) -> Iterator[Path]:
+    """The socket at which members with this build of the Python package start."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder, "socket")
+        program = Path(__file__).with_name("member.py")
+        with _service([sys.executable, str(program), str(path)], PYTHONPATH=str(package)):
+            yield path
+
+
+class Process:
+    """The process of one member."""
+
+    def __init__(self, server: Path, namespace: str) -> None:
+        self._socket = socket.socket(socket.AF_UNIX)
+        self._socket.connect(str(server))
+        self._socket.settimeout(HANG_LIMIT)
+        self._answers = self._socket.makefile()
+        # Unlike a process id, this handle cannot come to mean another process.
+        self._handle = os.pidfd_open(self.ask("enter", namespace=namespace))
+
+    def ask(self, command: str, **arguments: object) -> Any:
+        try:
+            self._socket.sendall(json.dumps([command, arguments]).encode() + b"\n")
+            line = self._answers.readline()
+        except TimeoutError:
+            raise NoAnswerError(f"{command} did not end") from None
+        except ConnectionError:
+            line = ""
+        if not line:
+            raise NoAnswerError("the process died")
+
+        answer = json.loads(line)
+        if "bug" in answer:
+            raise RuntimeError(f"{command}: {answer['bug']}")
+        if "error" in answer:
+            raise CallError(answer["error"], answer["reason"])
+        return answer["result"]
+
+    def kill(self) -> None:
+        """Returns when the process has ended, and so has released its port and its log."""
+        with contextlib.suppress(ProcessLookupError):
+            signal.pidfd_send_signal(self._handle, signal.SIGKILL)
+        ended = select.poll()
+        ended.register(self._handle, select.POLLIN)
+        ended.poll()
+        os.close(self._handle)
+        self._answers.close()
+        self._socket.close()
