@@ -95,7 +95,7 @@ class Program:
     def sync(self, timeout: float) -> str:
         return self.node.sync_report(timeout).outcome
 
-    def set(self, key: str, version: int, stores: int, timeout: float) -> None:
+    def set(self, key: str, version: int, stores: int | None, timeout: float) -> None:
         self.topic.set(key, str(version), stores=stores, timeout=timeout)
 
     def values(self, keys: str, timeout: float) -> dict[str, int]:

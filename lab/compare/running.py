@@ -243,7 +243,7 @@ class _Runner:
             return grade_receipt(outcome, set(self.published[member.name]), self.stored_at(member.keepers))
         return Result(outcome)
 
-    def do_set(self, member: Member, key: str, stores: int, timeout: float) -> None:
+    def do_set(self, member: Member, key: str, stores: int | None, timeout: float) -> None:
         self.written[key] = self.written.get(key, 0) + 1
         self.ask(member.name, "set", key=key, version=self.written[key], stores=stores, timeout=timeout)
         if stores or member.is_keeper:

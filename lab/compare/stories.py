@@ -214,13 +214,15 @@ class _Generator:
             self.call(server, "joined")
         self.add([first, *others][-1], "invite", contact="all")
 
-        for key in KEYS:
-            self.call(first, "set", key=key, stores=0)
         history = LARGE_HISTORY if self.has_large_history else {"count": 5, "size": self.pick({100: 3, 10_000: 1})}
         self.add(first, "publish", **history)
         self.add(first, "wait", seconds=SEARCH_TIME)
         for device in self.story.with_role("device"):
             self.start(device)
+
+        # A server without a log can write only after it has met another member.
+        for key in KEYS:
+            self.call(first, "set", key=key, stores=None)
 
     def work(self) -> None:
         # Devices come first, so that their calls include the time of a failover.
