@@ -1,6 +1,6 @@
 """Draws a story from a seed: a network, members with their options, and the steps that they take.
 
-The members first work undisturbed. Then one to three events happen, and after each event the members work again. Members, habits
+The members first work undisturbed. Then one to four events happen, and after each event the members work again. Members, habits
 and events are drawn separately, so that a campaign reaches combinations that nobody has thought of.
 """
 
@@ -112,6 +112,11 @@ class _Generator:
         for _ in range(event_count):
             self.story.chapters.append([])
             self.draw_event()
+            self.work()
+
+        if self.story.with_role("sensor") and self.chance(0.35):
+            self.story.chapters.append([])
+            self.replace_all_disks()
             self.work()
 
         self.story.chapters.append([])
@@ -241,6 +246,9 @@ class _Generator:
             self.call(device, "joined")
         actions = ["values", "sync", "set", "request", "confirm"]
         for action in self.random.sample(actions, 3 if self.is_served(device) else 1):
+            if self.server_kind == "leaf" and action in ("set", "confirm"):
+                # A leaf confirms nothing, so this call and every later sync would time out.
+                continue
             if action == "set":
                 self.call(device, "set", key=KEYS[0], stores=int(self.has_keepers))
             elif action == "confirm":
@@ -367,6 +375,15 @@ class _Generator:
         self.outage(keeper)
         self.add(keeper, "replace_disk")
         self.start_again(keeper)
+
+    def replace_all_disks(self) -> None:
+        """Keepers refill each other, which hides whether outboxes do. It is a story's last event, since it erases the history."""
+        self.story.events.append("replace_all_disks")
+        for keeper in self.running_servers():
+            self.stop(keeper)
+        for keeper in self.story.with_role("server"):
+            self.add(keeper, "replace_disk")
+            self.start_again(keeper)
 
     def restore_backup(self, keeper: Member) -> None:
         self.add(keeper, "backup")
