@@ -7,12 +7,11 @@ import contextlib
 import contextvars
 import logging
 import threading
-import time
 from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar
 
-from dtt import _dtt, _logging, _services, _wait
+from dtt import _clock, _dtt, _logging, _services, _wait
 from dtt._checks import Duration, is_coroutine_function, seconds
 from dtt._dtt import HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, NeighborUp, Received, StateChanged
 from dtt._errors import ClosedError, TimeoutError
@@ -92,7 +91,7 @@ class Reader(Generic[T]):
             return buffer.popleft()
         except IndexError:
             pass
-        deadline = None if self._timeout is None else time.monotonic() + self._timeout
+        deadline = None if self._timeout is None else _clock.now() + self._timeout
         while True:
             if self._fill():
                 # A reader that never has to wait must not keep the loop to itself.
@@ -112,7 +111,7 @@ class Reader(Generic[T]):
 
     def __next__(self) -> T:
         buffer = self._buffer
-        deadline = None if self._timeout is None else time.monotonic() + self._timeout
+        deadline = None if self._timeout is None else _clock.now() + self._timeout
         while True:
             with contextlib.suppress(IndexError):
                 return buffer.popleft()
@@ -123,7 +122,7 @@ class Reader(Generic[T]):
             with _wait.blocked() as (number, lock):
                 if self._fill(number) or self._is_over():
                     continue
-                limit = -1.0 if deadline is None else deadline - time.monotonic()
+                limit = -1.0 if deadline is None else deadline - _clock.now()
                 try:
                     if not _wait.acquire(lock, _at_least_nothing(limit, deadline)):
                         raise self._too_late()
@@ -192,11 +191,10 @@ class Reader(Generic[T]):
                 return
             timer = None
             if deadline is not None:
-                left = deadline - time.monotonic()
-                if left <= 0:
+                if _clock.now() >= deadline:
                     self._queue.disarm(number)
                     raise self._too_late()
-                timer = future.get_loop().call_later(left, _wait.set_done, future)
+                timer = _wait.wake_at(deadline, number)
             try:
                 await future
             finally:

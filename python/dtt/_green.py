@@ -13,6 +13,8 @@ import time
 from collections.abc import Callable, Generator
 from typing import Any
 
+from dtt import _clock
+
 
 def is_on() -> bool:
     """Whether threads are greenlets. Raises RuntimeError under eventlet, where nothing wakes a greenlet from outside."""
@@ -49,8 +51,8 @@ class RealThread:
         return self._alive
 
     def join(self, timeout: float) -> None:
-        deadline = time.monotonic() + timeout
-        while self._alive and time.monotonic() < deadline:
+        deadline = _clock.now() + timeout
+        while self._alive and _clock.now() < deadline:
             time.sleep(0.005)
 
 

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import threading
-import time
 from collections.abc import Callable
 
-from dtt import _dtt, _green
+from dtt import _clock, _dtt, _green
 
 #: How often :func:`join` looks whether a thread was detached, in seconds.
 _POLL_INTERVAL = 0.002
@@ -64,11 +63,11 @@ def join(limit: float) -> None:
     this, no thread starts."""
     global _ended
     _ended = True
-    deadline = time.monotonic() + limit
+    deadline = _clock.now() + limit
     for name, thread in list(_threads.items()):
         if thread is threading.current_thread():
             continue
-        while is_running(name) and thread.is_alive() and time.monotonic() < deadline:
+        while is_running(name) and thread.is_alive() and _clock.now() < deadline:
             thread.join(_POLL_INTERVAL)
 
 

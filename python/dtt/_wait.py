@@ -14,12 +14,11 @@ import itertools
 import os
 import sys
 import threading
-import time
 import weakref
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from dtt import _dtt, _green, _services
+from dtt import _clock, _dtt, _green, _services, _timers
 from dtt._errors import ClosedError, DttError, ForkedError
 
 if TYPE_CHECKING:
@@ -95,6 +94,8 @@ def add(
     _dtt.check_fork()
     if _stage is _Stage.RUNNING:
         _services.ensure("dtt-wake", _wake)
+        # An exit handler may need the first timer, and Python starts no thread at exit.
+        _services.ensure("dtt-timers", _timers.run)
     number = next(_numbers)
     _waits[number] = (loop, then, closed)
     # Only now, so that the wait cannot miss the end of parking.
@@ -124,6 +125,11 @@ def _look(loop: asyncio.AbstractEventLoop) -> None:
 def forget(number: int) -> bool:
     """Ends a wait that is no longer needed. Returns False if it is over already."""
     return _waits.pop(number, None) is not None
+
+
+def wake_at(deadline: float, number: int) -> _timers.Timer:
+    """Ends a wait at a deadline of ``_clock.now``, unless the wait is over by then."""
+    return _timers.call_at(deadline, functools.partial(_wake_each, [number]))
 
 
 def _wake() -> None:
@@ -252,9 +258,9 @@ def acquire(lock: threading.Lock | _green.Wait, timeout: float = -1.0) -> bool:
     """Waits for a lock, for this many seconds at most. Ctrl-C ends the wait."""
     if not _is_main_thread():
         return lock.acquire(timeout=timeout)
-    deadline = time.monotonic() + (timeout if timeout >= 0 else threading.TIMEOUT_MAX)
-    while not lock.acquire(timeout=max(0.0, min(LOOK, deadline - time.monotonic()))):
-        if time.monotonic() >= deadline:
+    deadline = _clock.now() + (timeout if timeout >= 0 else threading.TIMEOUT_MAX)
+    while not lock.acquire(timeout=max(0.0, min(LOOK, deadline - _clock.now()))):
+        if _clock.now() >= deadline:
             return False
     return True
 
@@ -333,7 +339,7 @@ def end() -> None:
         with contextlib.suppress(Exception):
             _dtt.close_all_nodes()
 
-    for stop in (_dtt.stop_rotations, _dtt.stop_log):
+    for stop in (_dtt.stop_rotations, _dtt.stop_log, _timers.stop):
         stop()
     _services.join(THREADS_LIMIT)
 
