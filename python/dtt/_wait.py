@@ -363,9 +363,40 @@ _has_finalizer = threading.Event()
 
 
 def end_with_worker() -> None:
-    """A forked worker of ``multiprocessing`` ends by ``os._exit``, and runs none of the exit handlers that it has inherited."""
+    """A forked worker ends by ``os._exit``, and runs none of the exit handlers that it has inherited."""
+    if not _has_finalizer.is_set():
+        _end_with_celery_worker()
+        _end_with_multiprocessing_worker()
+
+
+def _end_with_celery_worker() -> None:
+    """Celery's pool comes from billiard, whose workers run no finalizers, only their function ``on_exit``.
+
+    That function sends Celery's signal ``worker_process_shutdown``. A receiver of that signal would close the nodes too
+    early for the receivers that the program connects later.
+    """
+    billiard = sys.modules.get("billiard.process")
+    if billiard is None:
+        return
+    worker: Any = getattr(billiard.current_process(), "_target", None)
+    if not hasattr(worker, "on_exit"):
+        return
+    on_exit: Callable[..., object] | None = worker.on_exit
+
+    def on_exit_and_end(*arguments: object) -> None:
+        try:
+            if on_exit is not None:
+                on_exit(*arguments)
+        finally:
+            end()
+
+    worker.on_exit = on_exit_and_end
+    _has_finalizer.set()
+
+
+def _end_with_multiprocessing_worker() -> None:
     multiprocessing = sys.modules.get("multiprocessing")
-    if _has_finalizer.is_set() or multiprocessing is None or multiprocessing.parent_process() is None:
+    if multiprocessing is None or multiprocessing.parent_process() is None:
         return
     if multiprocessing.get_start_method(allow_none=True) != "spawn":
         from multiprocessing.util import Finalize
