@@ -17,6 +17,7 @@ from dtt._dtt import HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, Neighbo
 from dtt._errors import ClosedError, TimeoutError
 from dtt._members import MemberChanged, MemberJoined, MemberLeft
 from dtt._values import Value
+from dtt._watchdog import Watchdog, name_of
 
 if TYPE_CHECKING:
     import asyncio
@@ -49,9 +50,6 @@ def received(fields: dict[str, Any]) -> Received:
 #: How many events are taken from the engine at once. After this many, the loop gets a turn, so that a flood starves
 #: nobody.
 BATCH = 256
-
-#: How long a callback may wait for another loop, in seconds, before a warning says so.
-NEXT_LOOP = 5.0
 
 
 class _Source(Protocol[T]):
@@ -248,9 +246,21 @@ class Subscription:
     program has forgotten it and everything else made from it. A RuntimeWarning then says so.
     """
 
-    __slots__ = ("__weakref__", "_callback", "_calling", "_context", "_events", "_loop", "_number", "_thread")
+    __slots__ = (
+        "__weakref__",
+        "_callback",
+        "_calling",
+        "_context",
+        "_events",
+        "_loop",
+        "_number",
+        "_thread",
+        "_watchdog",
+    )
 
-    def __init__(self, queue: _dtt.Queue, callback: Callable[[Event], object], keep: object = None) -> None:
+    def __init__(
+        self, queue: _dtt.Queue, callback: Callable[[Event], object], keep: object = None, *, thread: bool = False
+    ) -> None:
         if not callable(callback):
             raise TypeError(f"callback: a callable is needed, not {type(callback).__name__}")
         if is_coroutine_function(callback):
@@ -262,13 +272,14 @@ class Subscription:
         self._calling = threading.RLock()
         self._number = 0
         self._thread: threading.Thread | None = None
-        self._loop = _wait.running_loop()
+        self._watchdog = Watchdog(f"the callback {name_of(callback)}", "subscribe()", self._events._fill)
+        self._loop = None if thread else _wait.running_loop()
         if self._loop is None:
             self._thread = threading.Thread(target=self._run, name="dtt-callback", daemon=True)
             self._thread.start()
         else:
             _wait.movers.add(self._move)
-            self._loop.call_soon(self._turn)
+            self._schedule(self._loop)
 
     @property
     def closed(self) -> bool:
@@ -301,7 +312,7 @@ class Subscription:
         return f"<dtt.Subscription {'closed' if self.closed else 'open'}>"
 
     def _run(self) -> None:
-        """Makes the calls in a thread of their own, if there is no loop."""
+        """Makes the calls in a thread of their own."""
         try:
             for event in self._events:
                 try:
@@ -320,6 +331,7 @@ class Subscription:
         """Makes the calls in the loop, for one batch at most. Then others have a turn."""
         loop = self._loop
         assert loop is not None
+        self._watchdog.started()
         try:
             for _ in range(BATCH):
                 with self._calling:
@@ -327,10 +339,7 @@ class Subscription:
                     if event is None:
                         break
                     self._call(loop, event)
-            else:
-                loop.call_soon(self._turn)
-                return
-            self._wait_for_more(loop)
+            self._schedule(loop)
         except BaseException:
             # This is how the program leaves its loop.
             self._events.close()
@@ -343,22 +352,19 @@ class Subscription:
             if self._loop is not None and self._loop.is_closed():
                 self._loop = loop
                 _wait.forget(self._number)
-                loop.call_soon(self._turn)
+                self._watchdog.started()
+                self._schedule(loop)
 
-    def _strand(self) -> None:
-        """An event has come, and the loop is closed. Most often the program starts another loop soon."""
-        _wait.look_for_loops()
-        if self._events._fill():
-            timer = threading.Timer(NEXT_LOOP, self._warn)
-            timer.daemon = True
-            timer.start()
-        elif self._events._ended:
-            _wait.movers.discard(self._move)
-
-    def _warn(self) -> None:
-        if self._loop is not None and self._loop.is_closed() and not self.closed:
-            text = "events wait for a callback: its event loop is closed, and it goes on in the next one in which dtt is used"
-            _logging.hand_over(_logging.logger, logging.WARNING, text)
+    def _notice(self) -> None:
+        """An event has come, or the queue has ended. This runs outside of the loop."""
+        loop = self._loop
+        assert loop is not None
+        self._watchdog.scheduled(loop)
+        if loop.is_closed():
+            # Most often the program starts another loop soon.
+            _wait.look_for_loops()
+            if not self._events._fill() and self.closed:
+                _wait.movers.discard(self._move)
 
     def _call(self, loop: asyncio.AbstractEventLoop, event: Event) -> None:
         try:
@@ -369,12 +375,14 @@ class Subscription:
             context = {"message": "a dtt callback raised", "exception": error, "callback": self._callback}
             loop.call_exception_handler(context)
 
-    def _wait_for_more(self, loop: asyncio.AbstractEventLoop) -> None:
-        if self._events._ended:
+    def _schedule(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Has the loop, which runs in this thread, take the next turn as soon as there is an event."""
+        if self.closed:
             _wait.movers.discard(self._move)
             return
         with contextlib.suppress(ClosedError):
-            self._number = _wait.add(loop, self._turn, self._strand)
+            self._number = _wait.add(loop, self._turn, self._notice)
             if self._events._fill(self._number) or self._events._ended:
                 _wait.forget(self._number)
+                self._watchdog.scheduled(loop)
                 loop.call_soon(self._turn)

@@ -17,6 +17,7 @@ from dtt import _dtt, _logging, _wait
 from dtt._checks import Content, is_coroutine_function
 from dtt._dtt import NodeId
 from dtt._errors import ClosedError, HandlerBusyError, RefusedError
+from dtt._watchdog import Watchdog, name_of
 
 if TYPE_CHECKING:
     import asyncio
@@ -57,18 +58,25 @@ _current: contextvars.ContextVar[_dtt.Reply] = contextvars.ContextVar("dtt.reply
 #: A handler that also gets the way to the member.
 _Handler = Callable[[_dtt.Reply, Request], Any]
 
+#: A request as the engine gives it: the way to the member, the member, and the content.
+_Taken = tuple[_dtt.Reply, NodeId, bytes]
 
-def answer(requests: _dtt.Requests, handler: RequestHandler, cancel_abandoned: bool) -> None:
+#: The calls that take a handler, for warnings.
+_REGISTERED_BY = "on_request() or join()"
+
+
+def answer(requests: _dtt.Requests, handler: RequestHandler, cancel_abandoned: bool, thread: bool) -> None:
     """Has a handler answer these requests until the topic closes, or another handler answers them."""
 
     def call(reply: _dtt.Reply, request: Request) -> Any:
         return _while_open(reply, handler, request) if cancel_abandoned else handler(request)
 
-    loop = _wait.running_loop()
+    subject = f"the request handler {name_of(handler)}"
+    loop = None if thread else _wait.running_loop()
     if loop is not None and is_coroutine_function(handler):
-        _Tasks(requests, call, loop)
+        _Tasks(requests, call, loop, subject)
     else:
-        run = functools.partial(_run, requests, call, loop)
+        run = functools.partial(_run, requests, call, loop, Watchdog(subject, _REGISTERED_BY))
         threading.Thread(target=run, name="dtt-requests", daemon=True).start()
 
 
@@ -110,35 +118,58 @@ def closes() -> None:
 class _Tasks:
     """Runs a coroutine function in a task of a loop for each request. The engine limits how many there are."""
 
-    def __init__(self, requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(
+        self, requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop, subject: str
+    ) -> None:
         self._requests = requests
         self._handler = handler
         self._loop = loop
         self._context = contextvars.copy_context()
         self._tasks: set[asyncio.Task[None]] = set()
         self._number = 0
+        self._watchdog = Watchdog(subject, _REGISTERED_BY, self._was_asked)
+        #: The requests that the watchdog has taken from the engine, for the next turn.
+        self._overdue: list[_Taken] = []
+        #: Keeps a turn from beginning while the watchdog takes requests.
+        self._checking = threading.Lock()
         _wait.movers.add(self._move)
         self._turn()
 
     def _turn(self) -> None:
         """Begins to answer the requests that wait."""
+        with self._checking:
+            self._watchdog.started()
+            overdue, self._overdue = self._overdue, []
+        self._start(overdue)
+
         with contextlib.suppress(ClosedError):
-            self._number = _wait.add(self._loop, self._turn, self._strand)
-            taken = self._requests.take(self._number)
+            self._number = _wait.add(self._loop, self._turn, self._notice)
+            # Only an empty queue wakes the wait. The engine's limit of running handlers ends this loop.
+            requests: list[_Taken] = []
+            while taken := self._requests.take(self._number):
+                requests += taken
+            self._start(requests)
             if taken is None:
                 return
             _wait.forget(self._number)
-            for reply, author, content in taken:
-                task = self._context.run(self._loop.create_task, self._answer(reply, Request(author, content)))
-                self._tasks.add(task)
-                task.add_done_callback(functools.partial(self._ended, reply))
-            if taken:
-                self._loop.call_soon(self._turn)
-                return
         _wait.movers.discard(self._move)
         if self._requests.is_closed():
             for task in self._tasks.difference(_closers):
                 task.cancel()
+
+    def _start(self, requests: list[_Taken]) -> None:
+        for reply, author, content in requests:
+            task = self._context.run(self._loop.create_task, self._answer(reply, Request(author, content)))
+            self._tasks.add(task)
+            task.add_done_callback(functools.partial(self._ended, reply))
+
+    def _was_asked(self) -> bool:
+        """Whether a request has woken the loop, rather than the end of the topic or another handler."""
+        with self._checking:
+            if not self._watchdog.is_waiting:
+                return False
+            self._overdue += self._requests.take(self._number) or []
+            return bool(self._overdue)
 
     async def _answer(self, reply: _dtt.Reply, request: Request) -> None:
         try:
@@ -157,20 +188,25 @@ class _Tasks:
             _wait.forget(self._number)
             loop.call_soon(self._turn)
 
-    def _strand(self) -> None:
-        """A request has come, and the loop is closed. It waits for the next loop."""
+    def _notice(self) -> None:
+        """A request has come, or no more will. If the loop is closed, the request waits for the next loop."""
+        self._watchdog.scheduled(self._loop)
+        if not self._loop.is_closed():
+            return
         if self._requests.is_closed():
             _wait.movers.discard(self._move)
         else:
             _wait.look_for_loops()
 
 
-def _run(requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop | None) -> None:
+def _run(
+    requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop | None, watchdog: Watchdog
+) -> None:
     """Calls a function in a thread of its own for each request."""
     context = contextvars.copy_context()
     while taken := _next(requests):
         for reply, author, content in taken:
-            call = functools.partial(_call, reply, handler, Request(author, content), loop)
+            call = functools.partial(_call, reply, handler, Request(author, content), loop, watchdog)
             try:
                 threading.Thread(target=context.copy().run, args=(call,), name="dtt-request", daemon=True).start()
             except RuntimeError as error:
@@ -178,7 +214,7 @@ def _run(requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEvent
                 reply.end()
 
 
-def _next(requests: _dtt.Requests) -> list[tuple[_dtt.Reply, NodeId, bytes]]:
+def _next(requests: _dtt.Requests) -> list[_Taken]:
     """Waits for requests. The list is empty if no more will come."""
     while True:
         with _wait.blocked() as (number, lock):
@@ -188,15 +224,14 @@ def _next(requests: _dtt.Requests) -> list[tuple[_dtt.Reply, NodeId, bytes]]:
             lock.acquire()
 
 
-def _call(reply: _dtt.Reply, handler: _Handler, request: Request, loop: asyncio.AbstractEventLoop | None) -> None:
+def _call(
+    reply: _dtt.Reply, handler: _Handler, request: Request, loop: asyncio.AbstractEventLoop | None, watchdog: Watchdog
+) -> None:
     _current.set(reply)
     try:
         answer = handler(reply, request)
         if inspect.isawaitable(answer):
-            import asyncio
-
-            waits = _awaited(answer)
-            answer = asyncio.run(waits) if loop is None else asyncio.run_coroutine_threadsafe(waits, loop).result()
+            answer = _result_of(answer, loop, watchdog)
         reply.answer(answer)
     except BaseException as error:
         if reply.is_open() or not _is_cancellation(error):
@@ -211,8 +246,18 @@ def _is_cancellation(error: BaseException) -> bool:
     return isinstance(error, asyncio.CancelledError)
 
 
-async def _awaited(answer: Awaitable[Content]) -> Content:
-    return await answer
+def _result_of(answer: Awaitable[Content], loop: asyncio.AbstractEventLoop | None, watchdog: Watchdog) -> Content:
+    """Awaits what a handler has returned: in the handler's loop, or in a new one if the handler has none."""
+    import asyncio
+
+    async def awaited() -> Content:
+        watchdog.started()
+        return await answer
+
+    if loop is None:
+        return asyncio.run(awaited())
+    watchdog.scheduled(loop)
+    return asyncio.run_coroutine_threadsafe(awaited(), loop).result()
 
 
 def _refuse(reply: _dtt.Reply, error: BaseException) -> None:

@@ -49,6 +49,14 @@ def report(error: BaseException) -> None:
         threading.excepthook(threading.ExceptHookArgs(arguments))
 
 
+def call(function: Callable[[], object]) -> None:
+    """Calls a function in such a thread, and reports what the function raises."""
+    try:
+        function()
+    except BaseException as error:
+        report(error)
+
+
 def is_running(name: str) -> bool:
     return name in _threads
 

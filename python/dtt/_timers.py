@@ -85,9 +85,5 @@ def run() -> None:
 
 def _fire(timer: Timer) -> None:
     action = timer.action
-    if action is None:
-        return
-    try:
-        action()
-    except BaseException as error:
-        _services.report(error)
+    if action is not None:
+        _services.call(action)

@@ -248,15 +248,19 @@ class BaseTopic:
         Raises InvalidArgumentError if the topic has no log."""
         return self._native.cursor_before(count)
 
-    def subscribe(self, callback: Callable[[Event], object]) -> Subscription:
+    def subscribe(self, callback: Callable[[Event], object], *, thread: bool = False) -> Subscription:
         """Calls ``callback(event)`` for every event, as a subscriber like that of :meth:`events`.
 
         It returns at once. Call :meth:`Subscription.close` to end the calls.
 
-        If a loop runs, it makes the calls, and their exceptions go to the loop's exception handler. Otherwise a daemon
-        thread makes the calls, and their exceptions go to ``threading.excepthook``. The next call follows in both
-        cases. Only SystemExit and KeyboardInterrupt close the subscription: they leave the loop, or appear in the log
-        if a thread makes the calls. ``callback`` may call anything of dtt, also ``close``.
+        If an event loop runs in this thread, that loop makes the calls, and their exceptions go to its exception
+        handler. The logger ``dtt`` warns once if an event has waited 5 s for the loop. With ``thread=True``, or without
+        a loop, a daemon thread makes the calls, and their exceptions go to ``threading.excepthook``. Pass
+        ``thread=True`` in blocking code, since Jupyter and ASGI servers run such code inside their own loop.
+
+        The next call follows after an exception. Only SystemExit and KeyboardInterrupt close the subscription: they
+        leave the loop, or appear in the log if a thread makes the calls. ``callback`` may call anything of dtt, also
+        ``close``.
 
         Raises:
 
@@ -279,18 +283,20 @@ class BaseTopic:
             print(await inbox.get())  # prints: door open
             subscription.close()
         """
-        subscription = Subscription(self._subscribed(), callback, self._rotation)
+        _check_thread(thread)
+        subscription = Subscription(self._subscribed(), callback, self._rotation, thread=thread)
         self._node._subscriptions.add(subscription)
         return subscription
 
-    def on_request(self, handler: RequestHandler, *, cancel_abandoned: bool = False) -> None:
+    def on_request(self, handler: RequestHandler, *, cancel_abandoned: bool = False, thread: bool = False) -> None:
         """Has ``handler`` answer the requests of other members from now on, in place of any earlier one: see
-        :attr:`JoinOptions.on_request` and :attr:`JoinOptions.cancel_abandoned`. Raises ClosedError, and
-        InvalidArgumentError on a topic of protocol version 1."""
+        :attr:`JoinOptions.on_request`, :attr:`JoinOptions.cancel_abandoned` and :attr:`JoinOptions.thread`. Raises
+        ClosedError, and InvalidArgumentError on a topic of protocol version 1."""
         _check_handler(handler, cancel_abandoned)
+        _check_thread(thread)
         if self.closed:
             raise ClosedError("the topic is closed")
-        _requests.answer(self._native.requests(), handler, cancel_abandoned)
+        _requests.answer(self._native.requests(), handler, cancel_abandoned, thread)
 
     def _post(self, content: Content) -> _dtt.Call[tuple[NodeId, int, int]]:
         if self.protocol == "v1":
@@ -782,6 +788,10 @@ class JoinOptions(TypedDict, total=False):
     cancel_abandoned: bool
     """Whether the task of ``on_request`` is also cancelled when nobody waits for its answer anymore: the member has timed
     out, cancelled or gone. It needs a coroutine function. By default, a handler runs to its end."""
+    thread: bool
+    """Whether ``on_request`` runs in a thread for each request even if it is a coroutine function. Each request then has
+    an event loop of its own, so the handler also answers when the caller's loop is blocked or has ended. Without this
+    option, the logger ``dtt`` warns once if a request has waited 5 s for that loop."""
     access_dir: str | os.PathLike[str] | None
     """One more folder in which a managed topic keeps its access list. Any number of processes and keys can share it,
     and each then enforces the removals that any of them has seen."""
@@ -792,7 +802,7 @@ class JoinOptions(TypedDict, total=False):
 class Arguments:
     """The checked arguments of ``join``. Their ``repr`` shows no secret."""
 
-    __slots__ = ("_arguments", "_cancel_abandoned", "_on_request", "rotation")
+    __slots__ = ("_arguments", "_cancel_abandoned", "_on_request", "_thread", "rotation")
 
     def __init__(
         self,
@@ -829,6 +839,12 @@ class Arguments:
         self._cancel_abandoned = options.get("cancel_abandoned", False)
         if self._on_request is not None or self._cancel_abandoned is not False:
             _check_handler(self._on_request, self._cancel_abandoned)
+        self._thread = options.get("thread", False)
+        _check_thread(self._thread)
+        if self._thread and self._on_request is None:
+            raise TypeError(
+                "thread: it applies to on_request, and none is given; for a callback, pass it to subscribe()"
+            )
         folder, shown = options.get("access_dir"), (options.get("nick"), options.get("status"))
         access = (None if folder is None else path_of("access_dir", folder), options.get("access_source"))
         self._arguments = (name, secret, limit, config, self.rotation, shown, access)
@@ -839,7 +855,7 @@ class Arguments:
     def joined(self, topic: _dtt.Topic) -> _dtt.Topic:
         """The program's handler answers the requests from now on."""
         if self._on_request is not None:
-            _requests.answer(topic.requests(), self._on_request, self._cancel_abandoned)
+            _requests.answer(topic.requests(), self._on_request, self._cancel_abandoned, self._thread)
         return topic
 
 
@@ -850,6 +866,11 @@ def _check_handler(handler: RequestHandler | None, cancel_abandoned: bool) -> No
         raise TypeError("cancel_abandoned: on_request has to be a coroutine function; a thread cannot be cancelled")
     if not callable(handler):
         raise TypeError(f"on_request: a callable is needed, not {type(handler).__name__}")
+
+
+def _check_thread(thread: bool) -> None:
+    if not isinstance(thread, bool):
+        raise TypeError(f"thread: bool is needed, not {type(thread).__name__}")
 
 
 def _with_options(config: TopicConfig, text: str) -> TopicConfig:

@@ -47,7 +47,7 @@ _sends: weakref.WeakKeyDictionary[asyncio.Task[Any], int] = weakref.WeakKeyDicti
 
 _numbers = itertools.count(1)
 #: For each wait: the function to call when it is over, and the loop to call it in. Without a loop, the thread that
-#: wakes calls it. If the loop is closed, that thread calls the second function instead.
+#: wakes calls it. That thread calls the second function in any case, before the first.
 _waits: dict[int, tuple[asyncio.AbstractEventLoop | None, Callable[[], object], Callable[[], object] | None]] = {}
 #: Functions of objects that outlive their loop. They are called with the next loop in which dtt is used.
 movers: set[Callable[[asyncio.AbstractEventLoop], object]] = set()
@@ -87,17 +87,17 @@ def stands_still() -> bool:
 
 
 def add(
-    loop: asyncio.AbstractEventLoop | None, then: Callable[[], object], closed: Callable[[], object] | None = None
+    loop: asyncio.AbstractEventLoop | None, then: Callable[[], object], notice: Callable[[], object] | None = None
 ) -> int:
-    """Begins a wait. When it is over, ``then`` is called once, in ``loop`` if there is one. If the loop is closed by
-    then, ``closed`` is called instead, outside of the loop."""
+    """Begins a wait. When it is over, ``then`` is called once, in ``loop`` if there is one. Before that,
+    ``notice`` is called outside of the loop, so also if the loop does not run."""
     _dtt.check_fork()
     if _stage is _Stage.RUNNING:
         _services.ensure("dtt-wake", _wake)
         # An exit handler may need the first timer, and Python starts no thread at exit.
         _services.ensure("dtt-timers", _timers.run)
     number = next(_numbers)
-    _waits[number] = (loop, then, closed)
+    _waits[number] = (loop, then, notice)
     # Only now, so that the wait cannot miss the end of parking.
     if _stage is not _Stage.RUNNING and not stands_still() and forget(number):
         raise ClosedError("the interpreter ends, and every node is closed")
@@ -153,14 +153,11 @@ def _wake_each(numbers: list[int]) -> None:
         wait = _waits.pop(number, None)
         if wait is None:
             continue
-        loop, then, closed = wait
-        if loop is not None and closed is not None and loop.is_closed():
-            loop, then = None, closed
+        loop, then, notice = wait
+        if notice is not None:
+            _services.call(notice)
         if loop is None:
-            try:
-                then()
-            except BaseException as error:
-                _services.report(error)
+            _services.call(then)
         else:
             due.setdefault(loop, []).append(then)
     for loop, thens in due.items():

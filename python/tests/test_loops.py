@@ -225,11 +225,13 @@ def test_sending_leaves_the_loop_to_others() -> None:
 
 #: A callback is subscribed in one loop, and messages come when that is closed. The argument: whether there is another loop.
 _NEXT_LOOP = """
-import asyncio, logging, sys, time
+import asyncio, logging, sys, threading
 import dtt
-from dtt import _events
 logging.basicConfig(format="logged %(message)s", stream=sys.stdout)
-_events.NEXT_LOOP = 0.1
+warned = threading.Event()
+last_handler = logging.Handler()
+last_handler.emit = lambda record: warned.set()
+logging.root.addHandler(last_handler)
 heard = []
 
 async def begin(net):
@@ -251,7 +253,7 @@ with dtt.Testnet(4) as net:
     asyncio.run(begin(net))
     if sys.argv[1] == "no loop":
         mine._native.broadcast(b"hello")
-        time.sleep(2)
+        warned.wait(120)
     asyncio.run(go_on())
 """
 
@@ -260,7 +262,10 @@ with dtt.Testnet(4) as net:
 def test_a_callback_goes_on_in_the_next_loop_and_says_if_there_is_none(gap: str) -> None:
     program = run_program(_NEXT_LOOP, gap)
     assert program.returncode == 0, program.stderr
-    warning = "logged events wait for a callback: its event loop is closed, and it goes on in the next one in which dtt is used\n"
+    warning = (
+        "logged the callback list.append has waited 5 s for its event loop, which is closed: pass thread=True to subscribe() "
+        "to run it in a thread, or use dtt in another loop, where the calls will resume\n"
+    )
     assert program.stdout == (warning if gap == "no loop" else "") + "heard in the next loop\n", program.stderr
 
 
