@@ -11,7 +11,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar
 
-from dtt import _clock, _dtt, _logging, _services, _wait
+from dtt import _clock, _dtt, _logging, _qt, _services, _wait
 from dtt._checks import Duration, is_coroutine_function, seconds
 from dtt._dtt import HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, NeighborUp, Received, StateChanged
 from dtt._errors import ClosedError, TimeoutError
@@ -265,6 +265,7 @@ class Subscription:
             raise TypeError(f"callback: a callable is needed, not {type(callback).__name__}")
         if is_coroutine_function(callback):
             raise TypeError("callback: a plain function is needed; to await for each event, use `async for`")
+        _qt.watch_exit()
         self._callback = callback
         self._events = Events(queue, keep=keep)
         self._context = contextvars.copy_context()
@@ -311,12 +312,21 @@ class Subscription:
     def __repr__(self) -> str:
         return f"<dtt.Subscription {'closed' if self.closed else 'open'}>"
 
+    def _deliver(self, event: Event) -> None:
+        try:
+            if _qt.begin_call(self):
+                self._context.run(self._callback, event)
+            else:
+                self._events.close()
+        finally:
+            _qt.end_call(self)
+
     def _run(self) -> None:
         """Makes the calls in a thread of their own."""
         try:
             for event in self._events:
                 try:
-                    self._context.run(self._callback, event)
+                    self._deliver(event)
                 except (SystemExit, KeyboardInterrupt) as error:
                     # A thread cannot end the program, and threading.excepthook ignores SystemExit.
                     text = f"a callback raised {type(error).__name__}, and its subscription is closed"
@@ -368,7 +378,7 @@ class Subscription:
 
     def _call(self, loop: asyncio.AbstractEventLoop, event: Event) -> None:
         try:
-            self._context.run(self._callback, event)
+            self._deliver(event)
         except (SystemExit, KeyboardInterrupt):
             raise
         except BaseException as error:

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from dtt import _dtt, _logging, _wait
+from dtt import _dtt, _logging, _qt, _wait
 from dtt._checks import Content, is_coroutine_function
 from dtt._dtt import NodeId
 from dtt._errors import ClosedError, HandlerBusyError, RefusedError
@@ -69,8 +69,11 @@ def answer(requests: _dtt.Requests, handler: RequestHandler, cancel_abandoned: b
     """Has a handler answer these requests until the topic closes, or another handler answers them."""
 
     def call(reply: _dtt.Reply, request: Request) -> Any:
+        if not _qt.begin_call(reply):
+            raise HandlerBusyError("the program is exiting")
         return _while_open(reply, handler, request) if cancel_abandoned else handler(request)
 
+    _qt.watch_exit()
     subject = f"the request handler {name_of(handler)}"
     loop = None if thread else _wait.running_loop()
     if loop is not None and is_coroutine_function(handler):
@@ -176,6 +179,8 @@ class _Tasks:
             reply.answer(await self._handler(reply, request))
         except Exception as error:
             _refuse(reply, error)
+        finally:
+            _qt.end_call(reply)
 
     def _ended(self, reply: _dtt.Reply, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
@@ -237,6 +242,7 @@ def _call(
         if reply.is_open() or not _is_cancellation(error):
             _refuse(reply, error)
     finally:
+        _qt.end_call(reply)
         reply.end()
 
 

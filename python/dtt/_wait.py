@@ -408,14 +408,22 @@ def _end_worker() -> None:
         end()
         return
 
-    # Before Python 3.13, the worker has yet to print its exception, and then joins its threads by this function.
+    # Before Python 3.13, the worker has yet to print its exception, and then joins its threads.
+    after_threads(end)
+
+
+def after_threads(then: Callable[[], None]) -> None:
+    """Calls a function at exit, after the non-daemon threads have ended and before the exit handlers run. Python has no
+    public hook for that moment."""
     join_threads: Callable[[], None] = vars(threading)["_shutdown"]
 
-    def join_threads_and_end() -> None:
-        join_threads()
-        end()
+    def join_threads_and_call() -> None:
+        try:
+            join_threads()
+        finally:
+            then()
 
-    threading._shutdown = join_threads_and_end  # type: ignore[attr-defined]
+    threading._shutdown = join_threads_and_call  # type: ignore[attr-defined]
 
 
 if hasattr(os, "register_at_fork"):
