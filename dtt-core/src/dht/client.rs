@@ -43,8 +43,6 @@ use crate::{
 
 /// Consecutive unanswered lookups after which the client may reopen.
 const MAX_UNANSWERED: u64 = 3;
-/// The port that a client takes if it is free, and that most DHT nodes have.
-const USUAL_PORT: u16 = 6881;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -280,7 +278,7 @@ impl Shared {
 
         self.close();
         self.state().opened = Some(Instant::now());
-        let port = if self.config.server_mode() { Some(0) } else { self.config.port() };
+        let port = client_port(&self.config);
         let socket = bind(self.config.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED), port).await;
         let socket = socket.map_err(|error| bind_error(&self.config, &error))?;
         self.run(0, socket).map_err(|error| Error::not_started("the DHT socket", &error))?;
@@ -348,15 +346,17 @@ impl Shared {
     }
 }
 
+/// The port that IPv4 queries leave from, or 0 for any free port. Nobody has to find a client, and some networks filter BitTorrent's
+/// usual port 6881. In server mode, the server has the configured port.
+pub(crate) fn client_port(config: &DhtConfig) -> u16 {
+    if config.server_mode() { 0 } else { config.port().unwrap_or(0) }
+}
+
 /// Binds a socket, and tries again for a moment if a fixed port is in use: a socket that was dropped may still have it.
-async fn bind(address: Ipv4Addr, port: Option<u16>) -> std::io::Result<UdpSocket> {
+async fn bind(address: Ipv4Addr, port: u16) -> std::io::Result<UdpSocket> {
     let begin = Instant::now();
     loop {
-        let bound = match port {
-            Some(port) => UdpSocket::bind((address, port)),
-            None => UdpSocket::bind((address, USUAL_PORT)).or_else(|_| UdpSocket::bind((address, 0))),
-        };
-        match bound {
+        match UdpSocket::bind((address, port)) {
             Err(error) if error.kind() == ErrorKind::AddrInUse && begin.elapsed() < timers::PORT_RELEASE_TIMEOUT => {
                 sleep(timers::PORT_RELEASE_TIMEOUT / 10).await;
             }

@@ -30,7 +30,7 @@ pub use self::client::Dht;
 pub(crate) use self::{
     bootstrap::{BootstrapNodes, ROUTERS},
     bootstrap_server::BootstrapServer,
-    client::WeakDht,
+    client::{WeakDht, client_port},
     fault::DhtFault,
     lookups::Found,
     proto::{Effort, ExternalAddress, MAX_PACKET, Ping, Place, Urgency},

@@ -1,6 +1,7 @@
 //! Tries each service that a node may need, and says what to do about those that fail.
 
 use std::{
+    io::ErrorKind,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::Arc,
     time::Duration,
@@ -23,8 +24,9 @@ use crate::{
         time::{Instant, timeout},
     },
     config::DhtConfig,
-    dht::{BootstrapNodes, Dht, ExternalAddress, MAX_PACKET, Ping, ROUTERS},
+    dht::{BootstrapNodes, Dht, ExternalAddress, MAX_PACKET, Ping, ROUTERS, client_port},
     discovery::show_date,
+    stats::DhtHealth,
     transport::{Fault, RelayAccess, address_ranking, follow, ipv4_port, platform},
 };
 
@@ -55,7 +57,8 @@ impl Check {
 }
 
 /// Tries the DHT routers, the DHT, IPv6, port mapping and the relays of a configuration, and finds out the kind of NAT. The checks take at
-/// most 8 s, and use ports of its own, so a node may run meanwhile. Fails only if the configuration cannot be used.
+/// most 8 s. The DHT is tried from the port that a node would use. If a running node has that port, another one is taken, and the result
+/// says so. Fails only if the configuration cannot be used.
 pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
     config.validate()?;
     let access = config.relay_access()?;
@@ -76,7 +79,12 @@ async fn bind(config: &NodeConfig, access: &RelayAccess) -> Result<Endpoint> {
 async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) -> Vec<Check> {
     let dht = config.topics().dht_config();
     let routers = dht.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
-    let client = DhtConfig::builder().bootstrap(Some(routers.clone())).bind_address(dht.bind_address()).port(Some(0));
+    let node_port = client_port(dht);
+    let address = dht.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED);
+    let bind_error = UdpSocket::bind((address, node_port)).await.err();
+    let tried_port = if bind_error.is_some() { 0 } else { node_port };
+    let client =
+        DhtConfig::builder().bootstrap(Some(routers.clone())).bind_address(dht.bind_address()).port(Some(tried_port));
     let client = Dht::new(&client.request_timeout(dht.request_timeout()).build());
     let anywhere = ed25519_dalek::SigningKey::from_bytes(&random::any()).verifying_key();
     let maps = config.port_mapping() && cfg!(feature = "port-mapping");
@@ -97,15 +105,11 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
 
     let mut checks = vec![udp(&answers)];
     checks.extend(routers.iter().zip(&answers).map(|(name, answers)| router(name, answers)));
-    checks.push(match client.health().await.routing_table {
-        _ if routers.is_empty() => Check::new("dht", None, "there is no router (dht.bootstrap)"),
-        0 => Check::fails(
-            "dht",
-            "no node answers",
-            "join by a ticket with addresses, or on the local network (option lan)",
-        ),
-        nodes => Check::new("dht", Some(true), format!("{nodes} nodes answer")),
-    });
+    if routers.is_empty() {
+        checks.push(Check::new("dht", None, "there is no router (dht.bootstrap)"));
+    } else {
+        checks.push(lookup(&client.health().await, node_port, bind_error));
+    }
     checks.extend([nat(client.outside(), config.forwarded_port()), ipv6(&own, &answers)]);
     checks.push(port_mapping(maps, mapped.ok().flatten()));
     if relays.is_empty() {
@@ -116,6 +120,42 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
     checks.push(clock());
     excuse_harmless(&mut checks);
     checks
+}
+
+/// The result of the lookup in the DHT. `port` is the one that a node would use, and `bind_error` says why the lookup used another.
+fn lookup(health: &DhtHealth, port: u16, bind_error: Option<std::io::Error>) -> Check {
+    let mut check = match health.routing_table {
+        0 => Check::fails(
+            "dht",
+            "no node answers",
+            "join by a ticket with addresses, or on the local network (option lan)",
+        ),
+        nodes => Check::new("dht", Some(true), format!("{nodes} nodes answer")),
+    };
+    if port == 0 {
+        return check;
+    }
+
+    let port = format!("UDP port {port} (dht.port)");
+    match bind_error {
+        None => {
+            check.detail += &format!(" queries from {port}");
+            if check.works == Some(false) {
+                check.advice = Some("unset dht.port, since the network may filter that port");
+            }
+        }
+        Some(error) if error.kind() == ErrorKind::AddrInUse => {
+            check.detail += &format!("; {port} is in use, so another port was tried");
+        }
+        Some(error) => {
+            return Check::fails(
+                "dht",
+                format!("{port} cannot be bound: {error}"),
+                "change dht.port or dht.bind_address",
+            );
+        }
+    }
+    check
 }
 
 /// A failure that keeps no members apart would distract from the cause.
