@@ -8,7 +8,7 @@ use std::{
 use iroh::{
     Endpoint, RelayMode, SecretKey,
     address_lookup::{PkarrPublisher, PkarrResolver},
-    endpoint::{BindError, PortmapperConfig, Side, presets},
+    endpoint::{BindError, NetReportConfig, PortmapperConfig, Side, presets},
 };
 
 use super::{
@@ -35,7 +35,12 @@ pub(crate) async fn bind(
 ) -> Result<Endpoint> {
     random::reseed();
 
-    let relays = &access.list;
+    // iroh's check for a captive portal asks the host of a random key of the relay map, which may be a peer's relay. The check only
+    // makes iroh repeat all probes, as iroh does anyway while no relay answers.
+    let mut probes = NetReportConfig::default();
+    probes.captive_portal_check = false;
+
+    let relays = &access.choice;
     // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
     // the address that they are bound to is gone. A relay transport does not fail, so it is there even if the map is empty.
     let mut builder = book
@@ -43,6 +48,7 @@ pub(crate) async fn bind(
         .configure(access.endpoint_builder()?)
         .transport_config(node_transport(config.bbr(), Side::Server))
         .relay_mode(RelayMode::Custom(access.choice.full_map()))
+        .net_report_config(probes)
         .hooks(connections)
         .hooks(access.choice.clone())
         .address_lookup(Lookup(book, relays.clone()))

@@ -6,17 +6,17 @@ use iroh::{
     address_lookup::{AddressLookup, AddressLookupBuilder, AddressLookupBuilderError, EndpointData, Error, Item},
 };
 
-use super::relay_list::{RelayList, without_token};
+use super::{relay_choice::RelayChoice, relay_list::without_token};
 use crate::base::platform::LookupStream;
 
 /// A lookup service, and the node's relays. The service gets no relay's token. A node without relays hears of none from it, since an
 /// endpoint connects to any relay that a peer names.
 #[derive(Debug)]
-pub(crate) struct Lookup<T>(pub(crate) T, pub(crate) RelayList);
+pub(crate) struct Lookup<T>(pub(crate) T, pub(crate) RelayChoice);
 
 /// The same for a service that is built with the endpoint.
 #[derive(Debug)]
-pub(crate) struct BuildLookup<T>(pub(crate) T, pub(crate) RelayList);
+pub(crate) struct BuildLookup<T>(pub(crate) T, pub(crate) RelayChoice);
 
 impl<T: AddressLookup> AddressLookup for Lookup<T> {
     fn publish(&self, data: &EndpointData) {
@@ -24,7 +24,7 @@ impl<T: AddressLookup> AddressLookup for Lookup<T> {
     }
 
     fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {
-        if self.1.is_probe_key(&id) {
+        if self.1.own_relays().is_probe_key(&id) {
             return None;
         }
         let found = self.0.resolve(id)?;
@@ -40,10 +40,14 @@ impl<T: AddressLookupBuilder> AddressLookupBuilder for BuildLookup<T> {
     }
 }
 
-fn for_iroh(item: &Item, relays: &RelayList) -> Item {
+fn for_iroh(item: &Item, choice: &RelayChoice) -> Item {
+    let relays = choice.own_relays();
     let mut info = item.endpoint_info().clone();
     let usable = |address: TransportAddr| (!address.is_relay() || !relays.is_empty()).then(|| relays.for_iroh(address));
     info.data = with_addresses(&info.data, usable);
+    for url in info.data.relay_urls() {
+        choice.prepare_dial_through(url);
+    }
     Item::new(info, item.provenance(), item.last_updated())
 }
 
@@ -60,6 +64,7 @@ mod tests {
     use iroh::{EndpointAddr, RelayUrl, address_lookup::memory::MemoryLookup};
 
     use super::*;
+    use crate::transport::relay_list::RelayList;
 
     fn url(query: &str) -> RelayUrl {
         format!("https://relay.example/{query}").parse().unwrap()
@@ -72,7 +77,8 @@ mod tests {
         let known = MemoryLookup::new();
         known.add_endpoint_info(direct.clone().with_relay_url(url("?token=sesame")));
         for (own, heard) in [(Some(url("?token=sesame")), direct.clone().with_relay_url(url(""))), (None, direct)] {
-            let found: Vec<_> = Lookup(known.clone(), RelayList::from_iter(own)).resolve(id).unwrap().collect().await;
+            let found: Vec<_> =
+                Lookup(known.clone(), RelayChoice::new(RelayList::from_iter(own))).resolve(id).unwrap().collect().await;
             assert_eq!(found.into_iter().map(|item| item.unwrap().into_endpoint_addr()).collect::<Vec<_>>(), [heard]);
         }
     }
@@ -88,7 +94,7 @@ mod tests {
         }
         let service = Arc::new(Service::default());
         let own = EndpointData::new(vec![TransportAddr::Relay(url("?token=sésame"))]);
-        Lookup(service.clone(), RelayList::default()).publish(&own);
+        Lookup(service.clone(), RelayChoice::new(RelayList::default())).publish(&own);
         assert_eq!(*service.0.lock().unwrap(), [url("")]);
     }
 
@@ -99,6 +105,6 @@ mod tests {
         let known = MemoryLookup::new();
         known.add_endpoint_info(EndpointAddr::new(key).with_relay_url(url("")));
         assert!(known.resolve(key).is_some());
-        assert!(Lookup(known, relays).resolve(key).is_none());
+        assert!(Lookup(known, RelayChoice::new(relays)).resolve(key).is_none());
     }
 }

@@ -18,6 +18,7 @@ mod link_local;
 mod nat;
 mod outside_addresses;
 mod path_selection;
+mod peer_relays;
 #[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
 pub(crate) mod platform;
 mod port_mapping;

@@ -22,7 +22,8 @@ use tokio::sync::Notify;
 use super::{
     address_ranking,
     outside_addresses::OutsideAddresses,
-    relay_list::RelayList,
+    peer_relays::PeerRelays,
+    relay_list::{RelayList, never_probed},
     relay_refusals::{Refusal, Refusals},
     timers,
 };
@@ -47,6 +48,8 @@ pub(crate) struct RelayChoice {
     late_answer: Arc<Notify>,
     /// The relays that iroh must not choose, since they refuse the node.
     excluded: Arc<Mutex<BTreeSet<RelayUrl>>>,
+    /// Locked after `excluded`, where both are needed.
+    of_peers: Arc<Mutex<PeerRelays>>,
 }
 
 /// What a choice depends on.
@@ -88,7 +91,26 @@ impl fmt::Debug for RelayChoice {
 
 impl RelayChoice {
     pub(super) fn new(all: RelayList) -> Self {
-        Self { map: all.map(), all, demand: Arc::default(), late_answer: Arc::default(), excluded: Arc::default() }
+        Self {
+            map: all.map(),
+            all,
+            demand: Arc::default(),
+            late_answer: Arc::default(),
+            excluded: Arc::default(),
+            of_peers: Arc::default(),
+        }
+    }
+
+    pub(super) fn own_relays(&self) -> &RelayList {
+        &self.all
+    }
+
+    /// Call this before iroh hears of a peer's relay. `url` is the result of [`RelayList::for_iroh`].
+    pub(super) fn prepare_dial_through(&self, url: &RelayUrl) {
+        let needs_entry = self.of_peers.lock().unpoisoned().remember(url, &self.map);
+        if needs_entry {
+            self.prepare_dial();
+        }
     }
 
     pub(super) fn late_answer(&self) -> Arc<Notify> {
@@ -275,6 +297,12 @@ impl RelayChoice {
                 Probed::All | Probed::Home(_) | Probed::Nothing => self.map.remove(&url),
             };
         }
+
+        let of_peers = self.of_peers.lock().unpoisoned();
+        match probed {
+            Probed::All | Probed::Home(_) => of_peers.add_to(&self.map, &self.all),
+            Probed::Nothing => of_peers.remove_from(&self.map, &self.all),
+        }
     }
 
     /// A dial needs the tokens at once. iroh would keep a relay's connection without its token for as long as the relay is dialed.
@@ -285,6 +313,7 @@ impl RelayChoice {
                 self.map.insert(config.url.clone(), token_entry(&config, &excluded));
             }
         }
+        self.of_peers.lock().unpoisoned().add_to(&self.map, &self.all);
         self.refresh_addresses();
     }
 }
@@ -322,15 +351,8 @@ async fn discovered(endpoint: &Endpoint, external: Option<SocketAddr>) -> Vec<So
 }
 
 /// The entry of a relay that is in the map for its token's sake.
-///
-/// iroh finds a token by the map's key, but probes the URL in the entry (iroh 1.4, `start_active_relay` and `run_https_probe`). A URL without
-/// a host fails each probe before anything is sent, so an excluded relay can be dialed, and still is not chosen.
 fn token_entry(config: &RelayConfig, excluded: &BTreeSet<RelayUrl>) -> Arc<RelayConfig> {
-    let mut entry = without_address_discovery(config);
-    if excluded.contains(&config.url) {
-        Arc::make_mut(&mut entry).url = "excluded:".parse().expect("a scheme alone is a URL");
-    }
-    entry
+    if excluded.contains(&config.url) { never_probed(config) } else { without_address_discovery(config) }
 }
 
 pub(super) fn without_address_discovery(config: &RelayConfig) -> Arc<RelayConfig> {
@@ -485,6 +507,53 @@ mod tests {
             drop(changes);
         };
         tokio::join!(follow, script);
+    }
+
+    fn peers_relay(token: usize) -> RelayUrl {
+        format!("https://peer/?token={token}").parse().unwrap()
+    }
+
+    #[test]
+    fn the_tokens_of_the_last_64_relays_of_peers_are_in_the_map_during_dials() {
+        let choice = RelayChoice::new(RelayList::from_iter("https://own".parse::<RelayUrl>()));
+        let token = |number| choice.map.get(&peers_relay(number))?.auth_token.clone();
+        choice.prepare_dial_through(&"https://public".parse().unwrap());
+        assert_eq!(choice.map.len(), 1);
+
+        for number in 0..64 {
+            choice.prepare_dial_through(&peers_relay(number));
+        }
+        assert!((0..64).all(|number| token(number) == Some(number.to_string())));
+
+        choice.prepare_dial_through(&peers_relay(0));
+        choice.prepare_dial_through(&peers_relay(64));
+        assert_eq!([0, 1, 64].map(|number| token(number).is_some()), [true, false, true]);
+        assert_eq!(choice.map.len(), 1 + 64);
+
+        choice.fill_map(&Probed::Nothing);
+        assert!(choice.map.is_empty());
+        choice.prepare_dial();
+        assert_eq!([0, 1, 64].map(|number| token(number).is_some()), [true, false, true]);
+    }
+
+    #[test]
+    fn the_first_five_entries_have_the_own_relays_and_no_host_of_a_peer() {
+        let own = ["https://x", "https://y"].map(|url| url.parse::<RelayUrl>().unwrap());
+        let choice = RelayChoice::new(own.iter().cloned().collect());
+        let asked = || -> BTreeSet<RelayUrl> {
+            let entries = choice.map.relays::<Vec<_>>();
+            entries.iter().take(5).map(|entry| entry.url.clone()).filter(|url| url.has_host()).collect()
+        };
+
+        for number in 0..8 {
+            choice.fill_map(&Probed::All);
+            choice.prepare_dial_through(&peers_relay(number));
+            assert_eq!(asked(), own.clone().into(), "relay {number}");
+            choice.fill_map(&Probed::Home(own[1].clone()));
+            assert_eq!(asked(), [own[1].clone()].into(), "relay {number}");
+            choice.fill_map(&Probed::Nothing);
+            assert!(choice.map.is_empty(), "relay {number}");
+        }
     }
 
     #[tokio::test]

@@ -29,8 +29,7 @@ impl Relay {
         // A relay that speaks plain HTTP has no certificate, so it has no address discovery over QUIC. Waiting for that would keep the
         // node from using the relay for three seconds.
         let quic = (url.scheme() == "https").then(Default::default);
-        // The relay reads only visible ASCII from a header. Another token has to stay in the URL.
-        let for_iroh = match token(&url).filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic())) {
+        let for_iroh = match header_token(&url) {
             Some(token) => RelayConfig::new(bare(&url), quic).with_auth_token(token),
             None => RelayConfig::new(without_path(&url), quic),
         };
@@ -127,6 +126,22 @@ pub(crate) fn show_addresses(addresses: impl IntoIterator<Item = TransportAddr>)
     }
 
     if shown.is_empty() { "none".to_owned() } else { shown.join(" ") }
+}
+
+/// An entry of the relay map that only supplies a relay's token.
+///
+/// iroh finds a token by the map's key, but probes the URL in the entry (iroh 1.4, `start_active_relay` and `run_https_probe`). A URL without
+/// a host fails each probe before anything is sent, so the relay can be dialed, and still is not chosen.
+pub(super) fn never_probed(config: &RelayConfig) -> Arc<RelayConfig> {
+    let mut entry = config.clone();
+    entry.url = "excluded:".parse().expect("a scheme alone is a URL");
+    entry.quic = None;
+    Arc::new(entry)
+}
+
+/// The relay reads only visible ASCII from a header. Another token has to stay in the URL.
+pub(super) fn header_token(url: &RelayUrl) -> Option<String> {
+    token(url).filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic()))
 }
 
 /// The first one counts, as it does for the relay.
