@@ -6,6 +6,7 @@ import collections
 import contextlib
 import contextvars
 import logging
+import sys
 import threading
 from collections.abc import Callable
 from types import TracebackType
@@ -182,6 +183,15 @@ class Reader(Generic[T]):
                 self._ended = True
             return bool(self._buffer)
 
+    def _finish(self) -> None:
+        """Ends the queue as the end of its topic would: the events in it stay readable. Of a history that is still being
+        fetched, the engine hands out only the next batch."""
+        with self._filling:
+            if not self._ended:
+                self._queue.take(self._buffer, sys.maxsize)
+                self._ended = True
+                self._queue.close()
+
     async def _wait(self, deadline: float | None) -> None:
         """Waits until there may be an event, or raises when the time is over."""
         with _wait.awaited() as (number, future):
@@ -201,7 +211,7 @@ class Reader(Generic[T]):
                 self._queue.disarm(number)
 
     def _is_over(self) -> bool:
-        return self._ended and not _wait.stands_still()
+        return self._ended and not self._buffer and not _wait.stands_still()
 
     def _too_late(self) -> TimeoutError:
         return TimeoutError(f"no {self._item} came within {1000 * (self._timeout or 0):.0f} ms")

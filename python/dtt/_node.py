@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, overload
 from dtt import _dtt, _logging, _requests, _stats, _wait
 from dtt._access import ticket_of
 from dtt._address import NodeAddr, PeerPath
+from dtt._blocks import Blocks
 from dtt._checks import Bytes, Duration, seconds
 from dtt._config import node_config
 from dtt._dtt import NodeId, SecretKey, Ticket, TopicId
@@ -44,6 +45,7 @@ class BaseNode:
 
     __slots__ = (
         "__weakref__",
+        "_blocks",
         "_call",
         "_config",
         "_ending",
@@ -59,6 +61,7 @@ class BaseNode:
         self._native: _dtt.Node | None = None
         self._was_closed = False
         self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+        self._blocks = Blocks()
         # Reentrant, since a signal handler may close the node while it starts.
         self._lock = threading.RLock()
         self._call: _dtt.Call[_dtt.Node] | None = None
@@ -236,7 +239,8 @@ class Node(BaseNode):
         whatever the option says.
 
         Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
-        the first call. Closing one handle closes them all.
+        the first call. The end of an ``async with`` block ends its own handle, and the last open block closes the
+        topic. :meth:`Topic.close` closes the topic with all its handles.
 
         Raises:
 
@@ -261,8 +265,7 @@ class Node(BaseNode):
         async def join() -> Topic:
             await self.start()
             _logging.refresh()
-            topic = arguments.joined(await _wait.result(arguments.begin(self._running())))
-            return Topic(topic, self, arguments.rotation)
+            return await Topic._join(self, arguments)
 
         return Joining(join)
 

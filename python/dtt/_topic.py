@@ -7,24 +7,30 @@ import os
 import typing
 import warnings
 import weakref
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Hashable, Iterable
 from datetime import timedelta
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict, TypeVar, cast
 
 from dtt import _dtt, _requests, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
+from dtt._blocks import Blocks, EndedHandle, Join, SharedTopic
 from dtt._checks import Bytes, Content, Duration, count, is_coroutine_function, keywords, path_of, seconds, well_formed
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
-from dtt._events import Event, Events, Subscription, Watch
+from dtt._events import Event, Events, Reader, Subscription, Watch
 from dtt._members import Member, id_of
 from dtt._options import NodeConfig, Protocol, TopicConfig
 from dtt._requests import MemberResponse, RequestHandler
 from dtt._rotation import SecretRotation, handle
 from dtt._stats import DhtHealth, TopicStats
 from dtt._values import Value
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+_R = TypeVar("_R", bound=Reader[Any])
 
 #: The state of a topic.
 TopicState = Literal["looking_up", "joined", "alone"]
@@ -44,13 +50,27 @@ class MessageId(NamedTuple):
 class _Node(typing.Protocol):
     """What a topic needs of its node."""
 
+    _blocks: Blocks
     _subscriptions: weakref.WeakSet[Subscription]
+
+    def _running(self) -> _dtt.Node: ...
 
 
 class BaseTopic:
     """The part that needs no loop and never waits. See :class:`dtt.Topic` and :class:`dtt.blocking.Topic`."""
 
-    __slots__ = ("__weakref__", "_id", "_limit", "_native", "_node", "_own", "_rotation")
+    __slots__ = (
+        "__weakref__",
+        "_id",
+        "_limit",
+        "_native",
+        "_node",
+        "_own",
+        "_readers",
+        "_rejoin",
+        "_rotation",
+        "_shared",
+    )
 
     def __init__(self, native: _dtt.Topic, node: _Node, rotation: _dtt.Rotation | None) -> None:
         self._native = native
@@ -60,6 +80,18 @@ class BaseTopic:
         self._node = node
         self._rotation = rotation
         self._own: Events | None = None
+        #: The readers that end with this handle's last block.
+        self._readers: weakref.WeakSet[Reader[Any]] = weakref.WeakSet()
+        self._shared = SharedTopic(None)
+        #: The arguments of the join, until the program enters, reads or closes this handle.
+        self._rejoin: Arguments | None = None
+
+    @classmethod
+    def _of_join(cls, node: _Node, arguments: Arguments, native: _dtt.Topic, shared: SharedTopic) -> Self:
+        topic = cls(arguments.joined(native), node, arguments.rotation)
+        topic._shared = shared
+        topic._rejoin = arguments
+        return topic
 
     @property
     def id(self) -> TopicId:
@@ -179,7 +211,7 @@ class BaseTopic:
         if timeout is not None:
             seconds("timeout", timeout)
         queue = self._subscribed() if after is ... else self._native.subscribe_after(after or 0)
-        return Events(queue, timeout, (self._node, self._rotation))
+        return self._track(Events(queue, timeout, (self._node, self._rotation)))
 
     def stored_after(self, cursor: int | None = None) -> Events:
         """What the topic's log has now after this :attr:`Received.cursor`, or all of it, for ``for`` or ``async for``.
@@ -200,7 +232,7 @@ class BaseTopic:
         """
         if timeout is not None:
             seconds("timeout", timeout)
-        return Events(self._native.member_changes(), timeout, (self._node, self._rotation))
+        return self._track(Events(self._native.member_changes(), timeout, (self._node, self._rotation)))
 
     def get(self, key: str) -> Value | None:
         """The value that this node has for a key now. It asks no other member: see :meth:`Topic.values`."""
@@ -241,7 +273,7 @@ class BaseTopic:
         """
         if timeout is not None:
             seconds("timeout", timeout)
-        return Watch(self._native.watch(filter), timeout, (self._node, self._rotation))
+        return self._track(Watch(self._native.watch(filter), timeout, (self._node, self._rotation)))
 
     def cursor_before(self, count: int) -> int:
         """The cursor behind which the last ``count`` messages of the topic's log stand: for ``after`` of :meth:`events`.
@@ -285,6 +317,7 @@ class BaseTopic:
         """
         _check_thread(thread)
         subscription = Subscription(self._subscribed(), callback, self._rotation, thread=thread)
+        self._track(subscription._events)
         self._node._subscriptions.add(subscription)
         return subscription
 
@@ -306,8 +339,60 @@ class BaseTopic:
     def _of_own(self) -> Events:
         if self._own is None:
             # This also works for a closed topic, whose events can still be read.
-            self._own = Events(self._native.subscribe())
+            self._own = self._track(Events(self._native.subscribe()))
         return self._own
+
+    def _track(self, reader: _R) -> _R:
+        """Has a reader end with this handle's last block."""
+        with self._node._blocks.lock:
+            self._rejoin = None
+            self._readers.add(reader)
+        if self._has_ended():
+            reader._finish()
+        return reader
+
+    def _has_ended(self) -> bool:
+        return isinstance(cast(object, self._native), EndedHandle)
+
+    def _enter_block(self) -> Arguments | None:
+        """Begins a block, unless another block has closed the topic since the join. In that case, it returns the
+        arguments with which to join again."""
+        _dtt.check_fork()
+        with self._node._blocks.lock:
+            if self._shared.has_ended and self._rejoin is not None:
+                return self._rejoin
+            self._rejoin = None
+            if not self._has_ended():
+                self._node._blocks.enter(self._shared, self._native)
+            return None
+
+    def _take_over(self, joined: BaseTopic) -> None:
+        """Goes on with the result of a repeated join, unless another task or thread has been faster."""
+        with self._node._blocks.lock:
+            if self._rejoin is not None:
+                self._native = joined._native
+                self._limit = joined._limit
+                self._shared = joined._shared
+
+    def _leave_block(self) -> _dtt.Call[None] | None:
+        """Ends a block. If that closes the topic, it returns the call to wait for."""
+        _dtt.check_fork()
+        with self._node._blocks.lock:
+            if self._has_ended():
+                return None
+            closing = self._node._blocks.leave(self._shared, self._native)
+            if closing is not None or self._native in self._shared.blocks:
+                return closing
+            self._native = cast("_dtt.Topic", EndedHandle(self._native))
+            readers = list(self._readers)
+
+        for reader in readers:
+            reader._finish()
+        return None
+
+    def _begin_close(self) -> _dtt.Call[None]:
+        self._rejoin = None
+        return self._native.close()
 
     def _subscribed(self) -> _dtt.Queue:
         if self.closed:
@@ -323,7 +408,8 @@ class Topic(BaseTopic):
     """A topic that has been joined. Made by :meth:`Node.join`; an async iterator over its events.
 
     ``async for event in topic`` reads the one queue of this handle, however often it begins. :meth:`events` returns
-    further independent ones. Leaving an ``async with`` block closes the topic.
+    further independent ones. Leaving an ``async with`` block ends this handle with its iterations and subscriptions.
+    The topic closes when the last open block of its handles ends.
 
     Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
     payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
@@ -334,6 +420,14 @@ class Topic(BaseTopic):
     """
 
     __slots__ = ()
+
+    @classmethod
+    async def _join(cls, node: _Node, arguments: Arguments) -> Topic:
+        join = Join(node._blocks, arguments)
+        while join.result is None:
+            with join.attempt(node._running()) as call:
+                join.accept(await _wait.result(call))
+        return cls._of_join(node, arguments, *join.result)
 
     async def broadcast(self, content: Content) -> MessageId | None:
         """Publishes a message to all other members. The result is its id.
@@ -673,7 +767,7 @@ class Topic(BaseTopic):
         queues. This takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine. Raises
         StorageError if the disk has refused the rest of the log; the topic is closed all the same."""
         _requests.closes()
-        await _wait.result(self._native.close())
+        await _wait.result(self._begin_close())
 
     def __aiter__(self) -> Topic:
         return self
@@ -684,12 +778,16 @@ class Topic(BaseTopic):
         return await self._of_own().__anext__()
 
     async def __aenter__(self) -> Topic:
+        while (arguments := self._enter_block()) is not None:
+            self._take_over(await self._join(self._node, arguments))
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.close()
+        if (closing := self._leave_block()) is not None:
+            _requests.closes()
+            await _wait.result(closing)
 
 
 def message_id(sent: tuple[NodeId, int, int] | None) -> MessageId | None:
@@ -719,7 +817,7 @@ def read_limit(timeout: Duration, wait: bool) -> float | None:
 
 
 class Joining:
-    """A join that is under way. ``await`` it, or enter it with ``async with``, which closes the topic at the end."""
+    """A join that is under way. ``await`` it, or enter it with ``async with``, which enters the :class:`Topic`."""
 
     __slots__ = ("_join", "_topic", "_used")
 
@@ -744,13 +842,13 @@ class Joining:
 
     async def __aenter__(self) -> Topic:
         self._topic = topic = await self
-        return topic
+        return await topic.__aenter__()
 
     async def __aexit__(
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
         if self._topic is not None:
-            await self._topic.close()
+            await self._topic.__aexit__(kind, value, trace)
 
 
 class JoinOptions(TypedDict, total=False):
@@ -802,7 +900,7 @@ class JoinOptions(TypedDict, total=False):
 class Arguments:
     """The checked arguments of ``join``. Their ``repr`` shows no secret."""
 
-    __slots__ = ("_arguments", "_cancel_abandoned", "_on_request", "_thread", "rotation")
+    __slots__ = ("_cancel_abandoned", "_name", "_on_request", "_options", "_secret", "_thread", "_timeout", "rotation")
 
     def __init__(
         self,
@@ -834,7 +932,7 @@ class Arguments:
             raise TypeError("keep: the topic has no log; give the path of one as log")
         rotation, timeout = options.get("rotation"), options.get("timeout")
         self.rotation = None if rotation is None else handle(rotation)
-        limit = None if timeout is None else seconds("timeout", timeout)
+        self._timeout = None if timeout is None else seconds("timeout", timeout)
         self._on_request = options.get("on_request")
         self._cancel_abandoned = options.get("cancel_abandoned", False)
         if self._on_request is not None or self._cancel_abandoned is not False:
@@ -847,10 +945,28 @@ class Arguments:
             )
         folder, shown = options.get("access_dir"), (options.get("nick"), options.get("status"))
         access = (None if folder is None else path_of("access_dir", folder), options.get("access_source"))
-        self._arguments = (name, secret, limit, config, self.rotation, shown, access)
+        self._name = name
+        self._secret = secret
+        self._options = (config, self.rotation, shown, access)
 
-    def begin(self, node: _dtt.Node) -> _dtt.Call[_dtt.Topic]:
-        return node.join(*self._arguments)
+    def begin(self, node: _dtt.Node, elapsed: float = 0.0) -> _dtt.Call[_dtt.Topic]:
+        """Begins an attempt to join. Earlier attempts have used ``elapsed`` seconds of the timeout."""
+        timeout = None if self._timeout is None else max(0.0, self._timeout - elapsed)
+        call = node.join(self._name, self._secret, timeout, *self._options)
+
+        # The program may overwrite its buffers before the next attempt.
+        if isinstance(self._name, (bytearray, memoryview)):
+            self._name = bytes(self._name)
+        if isinstance(self._secret, (bytearray, memoryview)):
+            self._secret = bytes(self._secret)
+        return call
+
+    def key(self, topic: _dtt.Topic) -> Hashable:
+        """What tells a node's open topics apart. In protocol version 1, the id follows from the name alone."""
+        if topic.protocol() != "v1":
+            return topic.id()
+        secret = self._secret.encode() if isinstance(self._secret, str) else self._secret
+        return (topic.id(), secret, self.rotation)
 
     def joined(self, topic: _dtt.Topic) -> _dtt.Topic:
         """The program's handler answers the requests from now on."""

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, overload
 from dtt import _green, _logging, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
+from dtt._blocks import Join
 from dtt._checks import Bytes, Content, Duration, count, path_of, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
@@ -28,7 +29,7 @@ from dtt._members import Member, id_of
 from dtt._node import BaseNode, SyncReport
 from dtt._requests import MemberResponse
 from dtt._stats import DhtHealth, NodeStats
-from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, message_id, parts, read_limit, write_limits
+from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, _Node, message_id, parts, read_limit, write_limits
 from dtt._values import Value
 
 if TYPE_CHECKING:
@@ -41,13 +42,22 @@ class Topic(BaseTopic):
     """A topic that has been joined. Made by :meth:`Node.join`; an iterator over its events.
 
     ``for event in topic`` reads the one queue of this handle, however often it begins, and ends when the topic is
-    closed. :meth:`events` returns further independent ones. Leaving a ``with`` block closes the topic.
+    closed. :meth:`events` returns further independent ones. Leaving a ``with`` block ends this handle with its
+    iterations and subscriptions. The topic closes when the last open block of its handles ends.
 
     :class:`dtt.Topic` says what differs in protocol version 1. In the examples, ``ada`` and ``bob`` are two running
     nodes.
     """
 
     __slots__ = ()
+
+    @classmethod
+    def _join(cls, node: _Node, arguments: Arguments) -> Topic:
+        join = Join(node._blocks, arguments)
+        while join.result is None:
+            with join.attempt(node._running()) as call:
+                join.accept(_wait.block(call))
+        return cls._of_join(node, arguments, *join.result)
 
     def broadcast(self, content: Content) -> MessageId | None:
         """Publishes a message to all other members. The result is its id.
@@ -330,7 +340,7 @@ class Topic(BaseTopic):
         """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
         queues. This takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine. Raises
         StorageError if the disk has refused the rest of the log; the topic is closed all the same."""
-        _wait.block(self._native.close())
+        _wait.block(self._begin_close())
 
     def __iter__(self) -> Topic:
         return self
@@ -341,12 +351,15 @@ class Topic(BaseTopic):
         return next(self._of_own())
 
     def __enter__(self) -> Topic:
+        while (arguments := self._enter_block()) is not None:
+            self._take_over(self._join(self._node, arguments))
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.close()
+        if (closing := self._leave_block()) is not None:
+            _wait.block(closing)
 
 
 class Node(BaseNode):
@@ -389,8 +402,8 @@ class Node(BaseNode):
     ) -> Topic:
         """Joins a topic by its name and a secret that its members share, or by a :class:`dtt.Ticket`.
 
-        ``with node.join(...) as topic`` also closes the topic. ``options`` are those of :class:`dtt.JoinOptions`. It
-        starts the node if need be.
+        ``with node.join(...) as topic`` also closes the topic, unless another such block is still open. ``options`` are
+        those of :class:`dtt.JoinOptions`. It starts the node if need be.
 
         It returns once the topic is open, and the node looks for other members in the background. With a ``timeout``,
         it also waits for a first neighbor, and gives the topic up if none comes, as may happen to a topic's first
@@ -418,7 +431,7 @@ class Node(BaseNode):
         arguments = Arguments(self._config.topics, name, secret, options)
         self.start()
         _logging.refresh()
-        return Topic(arguments.joined(_wait.block(arguments.begin(self._running()))), self, arguments.rotation)
+        return Topic._join(self, arguments)
 
     def create_topic(self, **options: Unpack[JoinOptions]) -> Topic:
         """Creates a managed topic that this node owns. It needs a ``secret_key`` and a ``log``. Later runs join by the
