@@ -64,6 +64,7 @@ nav:
   - Guides:
       - docs/guides/packages.md
       - docs/guides/recipes.md
+      - docs/guides/applications.md
       - docs/guides/operating.md
       - docs/guides/fleets.md
       - docs/guides/mqtt.md

@@ -59,7 +59,7 @@ SHORT_TIER = [
 ]
 LONG_TIER = [
     *("simulation/fresh", "simulation/swarms", "network", "mqtt/long", "fuzz"),
-    *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c"),
+    *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c", "python/frameworks"),
     *(f"{language}/long" for language in LANGUAGES),
     *("released/earlier", "lint/long", "browser/build", "browser/tests", "shipped", "packages", "demo"),
     "install",
@@ -311,6 +311,12 @@ def languages() -> list[Suite]:
     suites = [
         step("python/environment", "tools/test/python-site", weight=0.5),
         python("python/tests", "tools/test/python rest"),
+        script(
+            "python/frameworks",
+            "tools/test/python frameworks",
+            tools="qt redis-server",
+            probe=partial(missing, "redis-server"),
+        ),
         python("mqtt/short", "tools/test/python mqtt", tools="mosquitto openssl", probe=lacks_mosquitto),
         python("mqtt/long", "tools/test/python mqtt_long", tools="ip mosquitto nft openssl", probe=lacks_mqtt_lab),
         *in_tiers("kotlin", "tools/test/kotlin", tools="javac mvn unzip", probe=partial(missing, "mvn", "javac")),
