@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import select
 import time
@@ -22,13 +23,21 @@ from dtt.cli import _selection, _since
 ONE_WAY = "dtt sub never goes through a holder"
 
 
+@contextlib.contextmanager
+def time_zone(name: str) -> Iterator[None]:
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", name)
+            time.tzset()
+            yield
+    finally:
+        time.tzset()
+
+
 @pytest.fixture
 def central_europe() -> Iterator[None]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
-        time.tzset()
+    with time_zone("CET-1CEST,M3.5.0,M10.5.0/3"):
         yield
-    time.tzset()
 
 
 def printed(shell: Shell, *arguments: str | Path) -> list[str]:
@@ -58,6 +67,10 @@ def keeper_with(shell: Shell, log: Path, *offsets: str) -> blocking.Topic:
         ("2027-01-01T08:00:00,123456789-05:30", "2027-01-01 13:30:00.123456"),
         ("2027-10-31 02:30 +0200", "2027-10-31 00:30"),
         ("20270101T0800+03", "2027-01-01 05:00"),
+        ("2027-01-31T08-05", "2027-01-31 13:00"),
+        ("2027-01-31 08:15-05", "2027-01-31 13:15"),
+        ("2027-01-31 08-05:00", "2027-01-31 13:00"),
+        ("2027-01-31 08+05", "2027-01-31 03:00"),
         ("999999d", "1970-01-01 00:00"),
     ],
 )
@@ -76,6 +89,7 @@ def test_a_duration_counts_back_from_now() -> None:
     [
         (["01/02/2027", "1.2.27 08:00", "01-02", "08:00", "2027", "20270101"], "is ambiguous: write a duration"),
         (["2027-10-31 02:30"], r"ambiguous.*02:30:00\+02:00 or .*02:30:00\+01:00"),
+        (["2027-01-31 08-15", "20270131 08-45"], "is ambiguous: write a duration"),
         (["2027-03-28 02:30"], "clocks skip it"),
         (["2027-13-01", "2027-02-29", "2027-01-01 25:00", "2027-01-01 08:00+25", "0000-01-01"], "no valid time"),
         (["", "yesterday", "-2h", "2027-01-01 08:00 CST", "\udcff"], "a duration such as 2h"),
@@ -198,3 +212,24 @@ def test_a_holder_with_a_stalled_output_drops_no_history(shell: Shell, tmp_path:
     code, output, errors = ended(sub)
     assert (code, errors) == (0, "")
     assert [line for line in output.splitlines() if line != b"own"] == lines
+
+
+@pytest.mark.parametrize(("day", "utc"), [("2027-03-14", "05:00"), ("2027-11-07", "04:00")])
+def test_a_date_means_the_start_of_a_day_whose_midnight_is_skipped_or_repeated(day: str, utc: str) -> None:
+    with time_zone("CST5CDT,M3.2.0/0,M11.1.0/1"):
+        assert _since.parse(day) == datetime.fromisoformat(f"{day} {utc}+00:00")
+
+
+def test_a_time_in_the_future_is_named_and_moves_no_cursor(shell: Shell, tmp_path: Path) -> None:
+    shell.member(log=tmp_path / "keeper").broadcast(b"hidden")
+    resume = ("--log", tmp_path / "inbox", "--resume")
+    meant = datetime.now(timezone.utc) - timedelta(minutes=10)
+    typed = f"{meant:%Y-%m-%d %H:%M:%S}"
+    shell.prefix = ["env", "TZ=EST5"]
+
+    code, output, errors = shell.run("sub", "--until-caught-up", *PATIENT, *resume, "--since", typed)
+    assert (code, output) == (0, b"")
+    assert f"{typed}-05:00 lies in the future, at {meant + timedelta(hours=5):%Y-%m-%d %H:%M:%S} UTC" in errors
+    assert f"write '{typed}Z'" in errors
+
+    assert printed(shell, *resume, "--since", f"{typed}Z") == ["hidden"]

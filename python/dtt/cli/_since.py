@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import re
 from datetime import datetime, timedelta, timezone
 
@@ -17,6 +18,8 @@ ISO_TIME = re.compile(
 )
 #: Such as 01/02/2027, 08:00, or a number, which could be seconds, a year or a Unix time.
 AMBIGUOUS = re.compile(r"\d+|\d\d?:\d\d.*|\d\d?[-/.]\d\d?([-/.]\d*)?([ T]\d.*)?")
+#: By ISO 8601, the end of `2027-01-31 08-15` is a zone, but people mean minutes.
+HYPHEN_FOR_COLON = re.compile(r"[\d-]+ \d\d-\d\d")
 FORMS = "a duration such as 2h, or a time such as '2027-01-31 08:00'"
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -30,7 +33,7 @@ def ago(seconds: float) -> datetime:
 def parse(text: str) -> datetime:
     """The time that the argument names, with a zone."""
     text = text.strip()
-    if AMBIGUOUS.fullmatch(text):
+    if AMBIGUOUS.fullmatch(text) or HYPHEN_FOR_COLON.fullmatch(text):
         raise argparse.ArgumentTypeError(f"{text!r} is ambiguous: write {FORMS}")
 
     if match := ISO_TIME.fullmatch(text.upper()):
@@ -45,9 +48,30 @@ def parse(text: str) -> datetime:
     return ago(seconds)
 
 
+def future_warning(since: datetime) -> str | None:
+    """None unless the time lies in the future. The usual cause is a time in UTC that was typed without its zone."""
+    now = datetime.now(timezone.utc).replace(microsecond=0)
+    if since - now < timedelta(seconds=1):
+        return None
+
+    written = since.replace(tzinfo=None).isoformat(" ", "seconds")
+    warning = f"--since: {since.isoformat(' ', 'seconds')} lies in the future"
+    if not since.utcoffset():
+        return f"{warning}; it is {now:%Y-%m-%d %H:%M:%S} UTC now, and {now.astimezone()} in local time"
+
+    # The last hours of the year 9999 have no time in UTC.
+    with contextlib.suppress(OverflowError):
+        warning += f", at {since.astimezone(timezone.utc):%Y-%m-%d %H:%M:%S} UTC"
+    return f"{warning}; it is {now:%Y-%m-%d %H:%M:%S} UTC now; if the time is meant as UTC, write '{written}Z'"
+
+
 def _time_of(match: re.Match[str]) -> datetime:
     fields = match.groupdict("00")
     written = "{year}-{month}-{day}T{hour}:{minute}:{second}.{fraction:0<6.6}".format_map(fields)
+
+    if match["hour"] is None:
+        # If midnight is repeated, this is the first one. If it is skipped, this is the time at which the day begins.
+        return datetime.fromtimestamp(datetime.fromisoformat(written).timestamp(), timezone.utc).astimezone()
 
     zone = match["zone"]
     if zone is None:

@@ -25,6 +25,7 @@ from dtt.cli import (
     _selection,
     _session,
     _signals,
+    _since,
     _streams,
 )
 from dtt.cli._cursor import CursorFile
@@ -48,6 +49,10 @@ def run(options: argparse.Namespace) -> int:
     if options.resume or options.until_caught_up or options.since is not None:
         _session.require_v2(options, target.config)
 
+    future_warning = None if options.since is None else _since.future_warning(options.since)
+    if future_warning is not None:
+        _options.tell(future_warning)
+
     if log is None:
         _check_without_log(options, config.delivery)
         history = options.history if options.since is None else _selection.history_since(options.since)
@@ -63,6 +68,10 @@ def run(options: argparse.Namespace) -> int:
         share(None)
 
         after, selection, lags = _start_in_log(topic, options, config.delivery, saved)
+        if saved is not None and future_warning is not None and selection.since is not None:
+            _options.tell("--resume: this run saves no cursor, so that a later run can print what --since hides")
+            saved = None
+
         events = itertools.chain(lags, _polled(_events(topic, options, after)))
         return _print(topic, selection.apply(events), options, signals, after, saved)
 
