@@ -113,3 +113,14 @@ def test_a_new_writer_with_a_log_waits_for_the_list(shell: Shell, tmp_path: Path
         pub.wait(8)
     with blocking.Node(config) as owner, owner.join(ticket, log=tmp_path / "owner"):
         assert ended(pub) == (0, b"", "")
+
+
+@pytest.mark.parametrize("delimiter", ",;\t")
+@pytest.mark.parametrize("quote", ["", '"'])
+def test_a_list_that_a_spreadsheet_has_saved(tmp_path: Path, delimiter: str, quote: str) -> None:
+    owner, ann, bo, removed, stranger = (dtt.SecretKey.generate().id for _ in range(5))
+    rows = [(owner, "owner", ""), (ann, "writer", f"removed {stranger} #2"), (bo, "reader"), (removed, "removed", "Cy")]
+    lines = [delimiter.join(f"{quote}{field}{quote}" for field in row) for row in rows]
+    (tmp_path / "list.csv").write_text("\r\n".join(lines), encoding="utf-8-sig")
+
+    assert list(_ids.listed([], str(tmp_path / "list.csv"), skipped_roles=("owner", "removed"))) == [ann, bo]

@@ -204,10 +204,10 @@ def test_lines_are_read_from_any_text(tmp_path: Path, content: bytes, lines: lis
     path = tmp_path / "lines"
     path.write_bytes(content)
     with path.open("rb") as file:
-        assert list(_input.lines(file.fileno())) == lines
+        assert list(_input.lines(file.fileno(), 100)) == lines
     # A pipe may bring them one byte at a time.
     parts = [bytes([byte]) for byte in content] + [b""]
     reading = pytest.MonkeyPatch()
     with reading.context() as patched:
         patched.setattr(os, "read", lambda *_: parts.pop(0))
-        assert list(_input.lines(0)) == lines
+        assert list(_input.lines(0, 100)) == lines

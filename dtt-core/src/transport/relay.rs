@@ -4,6 +4,7 @@ use std::{
     env,
     ffi::OsString,
     fs,
+    io::Read,
     net::IpAddr,
     path::{Path, PathBuf},
     sync::Arc,
@@ -22,6 +23,9 @@ use crate::{
     base::error::{Error, Result},
     config::parse,
 };
+
+/// The most bytes of a file of certificates. A system's whole bundle has less than 1 MiB.
+const MAX_CA_FILE: u64 = 16 << 20;
 
 /// A node's relays, and how it reaches them.
 #[derive(Clone)]
@@ -99,7 +103,13 @@ impl RelayAccess {
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let shown = path.display();
-    let text = fs::read(path).map_err(|error| format!("{shown} cannot be read: {error}"))?;
+    let mut text = Vec::new();
+    let read = fs::File::open(path).and_then(|file| file.take(MAX_CA_FILE + 1).read_to_end(&mut text));
+    let length = read.map_err(|error| format!("{shown} cannot be read: {error}"))?;
+    if length as u64 > MAX_CA_FILE {
+        return Err(format!("{shown} is larger than the limit of {MAX_CA_FILE} bytes"));
+    }
+
     // The PEM reader skips a certificate in silence unless its first line is exact. PEM is ASCII, so dropping all other bytes removes
     // byte order marks and decodes UTF-16, also where files were concatenated.
     let text: String = text.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect();

@@ -416,10 +416,11 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
     """Whether every line was sent."""
     # The input may be a file or /dev/null, and no event loop can wait for those. Nothing can end a read, so this is a
     # daemon thread, which the end of the process does not wait for.
-    lines: asyncio.Queue[str | None] = asyncio.Queue(16)
+    lines: asyncio.Queue[str | ValueError | None] = asyncio.Queue(16)
+    limit = topic.max_message_size
     loop = asyncio.get_running_loop()
 
-    def put(line: str | None) -> None:
+    def put(line: str | ValueError | None) -> None:
         putting = lines.put(line)
         try:
             asyncio.run_coroutine_threadsafe(putting, loop).result()
@@ -430,13 +431,17 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
     def read_lines() -> None:
         # This does not use sys.stdin, whose lock would be held when the interpreter ends. That is a fatal error.
         with contextlib.suppress(RuntimeError, OSError, concurrent.futures.CancelledError):
-            for line in _input.lines(sys.stdin.fileno()):
+            for line in _input.lines(sys.stdin.fileno(), limit):
                 put(line)
             put(None)
 
     threading.Thread(target=read_lines, name="dtt-input", daemon=True).start()
     all_sent, is_text, last = True, True, None
     while (text := await lines.get()) is not None:
+        if isinstance(text, ValueError):
+            fail(text)
+            all_sent = False
+            continue
         if not text:
             continue
         if is_text and "\ufffd" in text:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import dtt
 from dtt import _wait, blocking
-from dtt.cli import _files, _options, _streams
+from dtt.cli import _files, _options, _streams, _system
 
 #: The cursor's name among the topic's records in the log.
 RECORD = "sub-cursor"
@@ -29,10 +29,13 @@ CHECKPOINT_INTERVAL = 1
 
 def read_file(log: str | os.PathLike[str], topic: dtt.TopicId) -> bytes | None:
     """The cursor beside a log. A command that is running or was killed has such a file, and earlier releases leave one."""
+    path = _path(log, topic)
     try:
-        return _path(log, topic).read_bytes()
+        return _system.read(str(path))
     except FileNotFoundError:
         return None
+    except ValueError as error:
+        raise OSError(f"the cursor file {_files.shown(path)}: {error}") from None
 
 
 def store_in_copy(log: Path, copy: blocking.Topic, content: bytes | None) -> None:

@@ -13,8 +13,8 @@ from dtt.cli import _files, _options, _system
 #: How many characters of a wrong id an error shows.
 SHOWN = 80
 
-#: A line of ``dtt list``. The name after the role may be any text, even another id.
-_LISTED = re.compile(r"\s*(?P<id>[^\s#]+)\s+(?P<role>owner|admin|writer|reader|removed)(\s.*)?")
+#: The role in a line of ``dtt list``. A spreadsheet may have quoted the fields, and put commas or semicolons between them.
+_ROLE = re.compile(r"""[\s,;]["']?(owner|admin|writer|reader|removed)["']?(?=[\s,;]|$)""")
 
 
 def with_checksum(key: dtt.NodeId) -> str:
@@ -81,8 +81,15 @@ def _split(source: str, text: str, has_lines: bool) -> Iterator[tuple[str, str]]
 
 def _row(line: str) -> Mapping[str, object]:
     """The fields of a line of ``dtt list``, or of a command with ``--json``."""
-    found = _LISTED.fullmatch(line)
-    return _options.json_fields(line) if found is None else found.groupdict()
+    if fields := _options.json_fields(line):
+        return fields
+
+    # The name after the role may be any text, even another id.
+    role = _ROLE.search(line.partition("#")[0])
+    if role is None:
+        return {}
+    before = line[: role.start()].split()
+    return {"id": before[0], "role": role[1]} if len(before) == 1 else {}
 
 
 def _words(line: str) -> list[str]:

@@ -10,8 +10,31 @@ from dtt.cli import _files, _system
 _SIZE = 1 << 16
 
 
-def lines(file: int) -> Iterator[str]:
-    """The lines of a text, whichever program has saved it. What cannot be read as text becomes U+FFFD."""
+def lines(file: int, limit: int) -> Iterator[str | ValueError]:
+    """The lines of a text. A line of more than ``limit`` characters gives an error at once, and its rest is skipped."""
+    # None while the rest of a line is skipped.
+    line: str | None = ""
+    number = 1
+    for text in _decoded(file):
+        for place, part in enumerate(text.split("\n")):
+            if place > 0:
+                if line is not None:
+                    yield line.rstrip("\r")
+                line = ""
+                number += 1
+
+            if line is not None:
+                line += part
+                if len(line) > limit:
+                    line = None
+                    yield ValueError(f"line {number} of the input is too long, the limit is {limit} bytes")
+
+    if line is not None:
+        yield line.rstrip("\r")
+
+
+def _decoded(file: int) -> Iterator[str]:
+    """The pieces of a text, whichever program has saved it. What cannot be read as text becomes U+FFFD."""
     read, beginning, is_open = _system.reader(file), b"", True
     # A pipe may bring the first bytes one by one.
     while is_open and any(mark != beginning and mark.startswith(beginning) for mark in _files.MARKS):
@@ -19,11 +42,8 @@ def lines(file: int) -> Iterator[str]:
         beginning, is_open = beginning + data, bool(data)
     encoding, mark = _files.encoding(beginning)
     decoder = codecs.getincrementaldecoder(encoding)("replace")
-    rest = decoder.decode(beginning[mark:], not is_open)
+    yield decoder.decode(beginning[mark:], not is_open)
     while is_open:
-        *whole, rest = rest.split("\n")
-        yield from (line.rstrip("\r") for line in whole)
         data = read(_SIZE)
         is_open = bool(data)
-        rest += decoder.decode(data, not is_open)
-    yield from (line.rstrip("\r") for line in rest.split("\n"))
+        yield decoder.decode(data, not is_open)

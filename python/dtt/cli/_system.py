@@ -22,6 +22,9 @@ from dtt.cli import _streams
 #: What ``-`` stands for in place of a file's name.
 STDIN = "/dev/stdin"
 
+#: The most bytes of a file that an option names. That leaves room for a photo as a secret.
+MAX_FILE = 16 << 20
+
 if sys.platform == "win32":
     import ctypes
     import msvcrt
@@ -151,11 +154,26 @@ else:
             os.killpg(process.pid, signal.SIGKILL)
 
 
-def read(path: str) -> bytes:
-    """The content of a file. The standard input is not opened by its path, which fails for a socket."""
+def read(path: str, limit: int = MAX_FILE) -> bytes:
+    """The content of a file. Raises ValueError if the file has more than ``limit`` bytes."""
+    # The standard input is not opened by its path, which fails for a socket.
     if path == STDIN:
-        return b"".join(iter(functools.partial(reader(sys.stdin.fileno()), 1 << 16), b""))
-    return Path(path).read_bytes()
+        return _read_all(reader(sys.stdin.fileno()), limit)
+
+    with open(path, "rb", buffering=0) as file:
+        if (size := os.fstat(file.fileno()).st_size) > limit:
+            raise ValueError(f"{size} bytes, the limit is {limit} bytes")
+        return _read_all(file.read, limit)
+
+
+def _read_all(read_some: Callable[[int], bytes], limit: int) -> bytes:
+    """A pipe or a device has no size, and may be endless."""
+    content = bytearray()
+    while data := read_some(1 << 16):
+        content += data
+        if len(content) > limit:
+            raise ValueError(f"at least {len(content)} bytes, the limit is {limit} bytes")
+    return bytes(content)
 
 
 def wait(event: threading.Event) -> None:
