@@ -23,7 +23,9 @@ class _InUse(OSError):
 
 
 def side_files(log: Path, ending: str) -> list[Path]:
-    return list(log.parent.glob(f"{glob.escape(log.name)}{ending}*"))
+    """Leaves out the files that the engine has set aside as unreadable, since a copy of those would fail."""
+    found = log.parent.glob(f"{glob.escape(log.name)}{ending}*")
+    return [path for path in found if ".unreadable-" not in path.name.removeprefix(log.name)]
 
 
 def take(log: Path, target: Path) -> None:

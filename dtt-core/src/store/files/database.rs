@@ -4,6 +4,7 @@
 //! durable commit, the checkpoint. A side file exists on disk before the database names it, and until the database names it no more.
 
 use std::{
+    io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex,
@@ -146,16 +147,16 @@ impl Database {
 
         let mut imported = Vec::new();
         let Recovered { changes, head, stranded, loss, file } = match format {
-            [format::CLOSED | format::CLOSED_WITH_RECORDS] => redo::inspect(path, head)?,
+            [format::CLOSED | format::CLOSED_WITH_RECORDS] => redo::inspect(&self.file, head)?,
             [format::OPEN] => {
                 if let Some(former) = &former {
-                    fetch(&redo_path(former), &redo_path(path), head.id);
+                    fetch(&redo_path(former), &redo_path(path), head.id, &self.file)?;
                 }
-                redo::recover(path, head, || self.may_have_records())?
+                redo::recover(&self.file, head, || self.may_have_records())?
             }
             [format::RELEASED_OPEN, hash @ ..] => {
                 let hash = hash.try_into().or(Err(StoreError::BeyondRepair))?;
-                let (recovered, is_linked) = migration::recover_format_3(path, given, hash)?;
+                let (recovered, is_linked) = migration::recover_format_3(&self.file, given, hash)?;
                 if is_linked {
                     imported.push(redo_path(given));
                 }
@@ -193,7 +194,7 @@ impl Database {
         if let Some(former) = former {
             for (topic, id) in self.journal_ids()? {
                 if let Some(id) = id {
-                    fetch(&journal_path(&former, &topic), &journal_path(path, &topic), id);
+                    fetch(&journal_path(&former, &topic), &journal_path(path, &topic), id, &self.file)?;
                 }
             }
         }
@@ -211,13 +212,15 @@ impl Database {
         let mut found = Vec::new();
         for topic in schema::topics(&self.begin_read()?)? {
             found.extend(loss.clone().map(|loss| Salvage::Loss(loss).row(&topic)));
-            if let Some(file) = migration::beside_link(&journal_path(given, &topic), &journal_path(path, &topic))? {
+            let linked =
+                migration::beside_link(&journal_path(given, &topic), &journal_path(path, &topic), &*self.file)?;
+            if let Some(file) = linked {
                 found.extend(Salvage::of_journal(None, file).map(|journal| journal.row(&topic)));
                 imported.push(journal_path(given, &topic));
             }
         }
         for database in [path.as_path()].into_iter().chain((given != path).then_some(given)) {
-            for (file, row) in migration::access_files(database)? {
+            for (file, row) in migration::access_files(database, &*self.file)? {
                 imported.push(file);
                 found.push(row);
             }
@@ -359,7 +362,7 @@ impl Database {
 
     fn spare_foreign_redo(&self, commits: &Commits) -> Result<()> {
         let path = redo_path(&self.file.path);
-        let file = disk::read(&path)?.unwrap_or_default();
+        let file = side_file::read(&path, &*self.file)?.unwrap_or_default();
         if frames::id_of(&file).is_some() && side_file::is_foreign(&file, Some(commits.head.id)) {
             side_file::set_aside(&path, &file)?;
         }
@@ -429,7 +432,7 @@ impl Database {
     ) -> Result<Vec<(TopicNumber, Salvage)>> {
         let mut found = Vec::new();
         for (topic, id) in self.journal_ids()?.into_iter().filter(|(topic, _)| is_chosen(topic)) {
-            let file = disk::read(&journal_path(&self.file.path, &topic))?.unwrap_or_default();
+            let file = side_file::read(&journal_path(&self.file.path, &topic), &*self.file)?.unwrap_or_default();
             found.extend(Salvage::of_journal(id, file).map(|journal| (topic, journal)));
         }
         Ok(found)
@@ -504,9 +507,21 @@ fn mark(writing: &WriteTransaction, head: Head, has_redo: bool) -> Result<()> {
     Ok(())
 }
 
-/// A side file that cannot be moved here counts as missing.
-fn fetch(from: &Path, to: &Path, id: FileId) {
-    if let Err(error) = side_file::fetch(from, to, id) {
-        tracing::warn!(target: "dtt::topic", %error, "{} cannot be moved to {}", from.display(), to.display());
+/// A side file that can never be moved here counts as missing. Any other error may pass, so the log must not go on without the file.
+fn fetch(from: &Path, to: &Path, id: FileId, database: &DatabaseFile) -> io::Result<()> {
+    const LASTING: [ErrorKind; 5] = [
+        ErrorKind::PermissionDenied,
+        ErrorKind::CrossesDevices,
+        ErrorKind::ReadOnlyFilesystem,
+        ErrorKind::ResourceBusy,
+        ErrorKind::IsADirectory,
+    ];
+
+    match side_file::fetch(from, to, id, database) {
+        Err(error) if LASTING.contains(&error.kind()) => {
+            tracing::warn!(target: "dtt::topic", %error, "{} cannot be moved to {}", from.display(), to.display());
+            Ok(())
+        }
+        fetched => fetched,
     }
 }

@@ -17,6 +17,7 @@ use super::{
     error::StoreError,
     integrity::Integrity,
     sectors,
+    side_file::DiskCheck,
 };
 use crate::{base::sync::Unpoisoned, store::formats::pages::PAGE_SIZE};
 
@@ -126,7 +127,7 @@ impl DatabaseFile {
 
     /// Reads a range within the file. Returns false if a page of it keeps failing while others do not. That page reads as zeros.
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
-        let unreadable = sectors::read(self.backend(), offset, out)?;
+        let unreadable = sectors::read(self.backend(), offset, out, sectors::flush)?;
         if unreadable.is_empty() {
             return Ok(true);
         }
@@ -230,6 +231,17 @@ impl DatabaseFile {
             *header = self.read_header().map_or(Header::Unknown, Header::Known);
         }
         changed
+    }
+}
+
+impl DiskCheck for DatabaseFile {
+    /// Rewrites the first byte, which changes no content and does not grow the file.
+    fn flush_a_write(&self) -> io::Result<()> {
+        let _no_other_write = self.header.lock().unpoisoned();
+        let mut first = [0];
+        self.backend().read(0, &mut first)?;
+        self.backend().write(0, &first)?;
+        Ok(self.backend().sync_data()?)
     }
 }
 

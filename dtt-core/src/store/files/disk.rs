@@ -114,20 +114,35 @@ pub(crate) fn canonical(path: &Path) -> io::Result<PathBuf> {
     fs::canonicalize(path).or_else(|_| std::path::absolute(path))
 }
 
-/// A whole file. `None` if there is none. One with an unreadable sector has zeros there, and in place of its first byte: zeros at the end
-/// alone would pass for an interrupted write.
+/// What could be read of a file.
+pub(super) struct Content {
+    /// An unreadable sector has zeros, and then so has the first byte: zeros at the end alone would pass for an interrupted write.
+    pub(super) bytes: Vec<u8>,
+    pub(super) is_whole: bool,
+}
+
+/// The bytes of a file's [`Content`]. `None` if there is no such file. A log's side files need `side_file::read` instead.
 pub(crate) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    Ok(read_content(path, sectors::flush)?.map(|content| content.bytes))
+}
+
+/// `None` if there is no such file. `check_disk` is as in [`sectors::read`].
+pub(super) fn read_content(
+    path: &Path,
+    check_disk: impl Fn(&dyn StorageBackend) -> io::Result<()>,
+) -> io::Result<Option<Content>> {
     let error = match read_at_once(path) {
-        Ok(bytes) => return Ok(bytes),
+        Ok(bytes) => return Ok(bytes.map(|bytes| Content { bytes, is_whole: true })),
         Err(error) => error,
     };
 
     let file = open_existing(path).or(Err(error))?;
     let mut bytes = vec![0; file.len()? as usize];
-    if !sectors::read(&file, 0, &mut bytes)?.is_empty() {
+    let is_whole = sectors::read(&file, 0, &mut bytes, check_disk)?.is_empty();
+    if !is_whole {
         bytes[0] = 0;
     }
-    Ok(Some(bytes))
+    Ok(Some(Content { bytes, is_whole }))
 }
 
 fn read_at_once(path: &Path) -> io::Result<Option<Vec<u8>>> {

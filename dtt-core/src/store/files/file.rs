@@ -2,7 +2,7 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    fmt,
+    fmt, io,
     path::{Path, PathBuf},
     sync::{
         Arc, Condvar, Mutex, RwLock, RwLockWriteGuard,
@@ -18,6 +18,7 @@ use super::{
     error::{Result, StoreError, catch_corruption},
     rebuilding, salvage,
     schema::TopicNumber,
+    side_file::DiskCheck,
     tables::{SLACK_AFTER_TRIMMING, SLACK_AT_OPEN, Tables},
 };
 use crate::{
@@ -226,6 +227,13 @@ fn replace(slot: &mut Slot, new: Slot) {
     });
     if let Err(error) = closed {
         tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
+    }
+}
+
+impl DiskCheck for File {
+    fn flush_a_write(&self) -> io::Result<()> {
+        let flushed = self.with(|tables| Ok(tables.database.file.flush_a_write()));
+        flushed.map_err(|error| io::Error::other(error.to_string()))?
     }
 }
 

@@ -6,10 +6,12 @@ use std::{
 };
 
 use super::{
+    database_file::DatabaseFile,
     disk,
     redo::Recovered,
     salvage::redo_path,
     schema::{Change, Kind, RowChange},
+    side_file::{self, DiskCheck},
 };
 use crate::store::formats::{
     frames,
@@ -20,9 +22,13 @@ use crate::store::formats::{
 const ACCESS_INFIX: &str = "-access-";
 
 /// For a database of format 3. Also returns whether its redo log lies beside `given`, which is then a symbolic link.
-pub(crate) fn recover_format_3(database: &Path, given: &Path, head: ChainHash) -> io::Result<(Recovered, bool)> {
-    let path = redo_path(database);
-    let files = [disk::read(&path)?, beside_link(&redo_path(given), &path)?];
+pub(crate) fn recover_format_3(
+    database: &DatabaseFile,
+    given: &Path,
+    head: ChainHash,
+) -> io::Result<(Recovered, bool)> {
+    let path = redo_path(&database.path);
+    let files = [side_file::read(&path, database)?, beside_link(&redo_path(given), &path, database)?];
     // Format 3 made the file only for the first record, so its absence proves no loss.
     if files == [None, None] {
         tracing::warn!(target: "dtt::topic", "the log was not closed, and {} is missing", path.display());
@@ -35,15 +41,15 @@ pub(crate) fn recover_format_3(database: &Path, given: &Path, head: ChainHash) -
 }
 
 /// Earlier releases put side files beside the path that they were given. Returns such a file, unless it is the one at `canonical`.
-pub(crate) fn beside_link(given: &Path, canonical: &Path) -> io::Result<Option<Vec<u8>>> {
+pub(crate) fn beside_link(given: &Path, canonical: &Path, check: &dyn DiskCheck) -> io::Result<Option<Vec<u8>>> {
     if disk::identity(given)? == disk::identity(canonical)? {
         return Ok(None);
     }
-    Ok(disk::read(given)?.filter(|file| frames::id_of(file).is_none()))
+    Ok(side_file::read(given, check)?.filter(|file| frames::id_of(file).is_none()))
 }
 
 /// The access files of an earlier release beside a database, each with its row.
-pub(crate) fn access_files(database: &Path) -> io::Result<Vec<(PathBuf, RowChange)>> {
+pub(crate) fn access_files(database: &Path, check: &dyn DiskCheck) -> io::Result<Vec<(PathBuf, RowChange)>> {
     let (Some(folder), Some(name)) = (database.parent(), database.file_name()) else { return Ok(Vec::new()) };
     let prefix = [name.as_encoded_bytes(), ACCESS_INFIX.as_bytes()].concat();
 
@@ -51,7 +57,7 @@ pub(crate) fn access_files(database: &Path) -> io::Result<Vec<(PathBuf, RowChang
     for path in disk::list(folder) {
         let name = path.file_name().and_then(|name| name.as_encoded_bytes().strip_prefix(&prefix[..]));
         if let Some(name) = name.and_then(|name| str::from_utf8(name).ok()).filter(|name| is_access_name(name))
-            && let Some(file) = disk::read(&path)?
+            && let Some(file) = side_file::read(&path, check)?
         {
             let value = postcard::to_allocvec(&(name, file)).unwrap_or_default();
             found.push((path, RowChange::of(Kind::AccessFile, &[&redo_records::hash(&[&value])], Some(value))));

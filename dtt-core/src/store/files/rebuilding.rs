@@ -25,7 +25,7 @@ use super::{
         self, COPIES, ENTRIES, Kind, METADATA, PIECES, RECORDS, Record, RowChange, SESSIONS, TOPICS, TopicNumber,
         format,
     },
-    side_file::beside,
+    side_file::{self, beside},
 };
 use crate::{
     base::sync::Unpoisoned,
@@ -91,7 +91,7 @@ pub(super) fn rebuild(file: &DatabaseFile) -> Result<Arc<DatabaseFile>> {
 
 fn replace(file: &DatabaseFile, new: &Path) -> Result<Arc<DatabaseFile>> {
     let original = Original::new(read_commit(file)?.ok_or(StoreError::BeyondRepair)?)?;
-    let metadata = original.metadata(&file.path)?;
+    let metadata = original.metadata(file)?;
 
     let refusal = disk::create_like(&file.path, new)?;
     let new_file = original.copy(file, &metadata, new)?;
@@ -216,7 +216,7 @@ impl<'a> Original<'a> {
     }
 
     /// The rows of `dtt log`, with substitutes for lost ones about the file. A topic derives its own from its index and its entries.
-    fn metadata(&self, path: &Path) -> Result<Rows> {
+    fn metadata(&self, file: &DatabaseFile) -> Result<Rows> {
         let mut rows = self.intact_rows(METADATA.name())?;
 
         if !self.is_intact(METADATA.name())? {
@@ -225,7 +225,7 @@ impl<'a> Original<'a> {
                 return Err(StoreError::BeyondRepair);
             }
 
-            for (key, value) in substitute_file_rows(path, self.intact_rows(COPIES.name())?)? {
+            for (key, value) in substitute_file_rows(file, self.intact_rows(COPIES.name())?)? {
                 if schema::FILE_ROWS.contains(&&key[..]) {
                     rows.entry(key).or_insert(value);
                 }
@@ -347,8 +347,8 @@ fn has_unequal_copies(rows: &[(&[u8], &[u8])]) -> bool {
 }
 
 /// The copies of the rows about the file, if they fit the redo log. An earlier release starts another one without updating them.
-fn substitute_file_rows(database: &Path, copies: Rows) -> io::Result<Rows> {
-    let redo = disk::read(&redo_path(database))?;
+fn substitute_file_rows(database: &DatabaseFile, copies: Rows) -> io::Result<Rows> {
+    let redo = side_file::read(&redo_path(&database.path), database)?;
     let id = redo.as_deref().and_then(frames::id_of);
     let copied = copies.get(schema::HEAD).and_then(|head| postcard::from_bytes::<Head>(head).ok());
 

@@ -3,7 +3,7 @@
 use std::{io, path::Path};
 
 use super::{
-    disk,
+    database_file::DatabaseFile,
     salvage::redo_path,
     schema::Change,
     side_file::{self, SideFile},
@@ -32,9 +32,13 @@ pub(crate) struct Recovered {
 }
 
 /// For a database that names this redo log. `has_records` says whether the database has named records, such as an access list.
-pub(crate) fn recover(database: &Path, head: Head, has_records: impl FnOnce() -> bool) -> io::Result<Recovered> {
-    let path = redo_path(database);
-    let file = disk::read(&path)?;
+pub(crate) fn recover(
+    database: &DatabaseFile,
+    head: Head,
+    has_records: impl FnOnce() -> bool,
+) -> io::Result<Recovered> {
+    let path = redo_path(&database.path);
+    let file = side_file::read(&path, database)?;
     let bytes = file.as_deref().unwrap_or_default();
     let replay = redo_records::decode(head, bytes);
 
@@ -63,9 +67,9 @@ pub(crate) fn recover(database: &Path, head: Head, has_records: impl FnOnce() ->
 }
 
 /// For a closed database, whose last redo log had this head. Another one shows that the database was put back from a copy.
-pub(crate) fn inspect(database: &Path, head: Head) -> io::Result<Recovered> {
-    let path = redo_path(database);
-    let file = disk::read(&path)?.unwrap_or_default();
+pub(crate) fn inspect(database: &DatabaseFile, head: Head) -> io::Result<Recovered> {
+    let path = redo_path(&database.path);
+    let file = side_file::read(&path, database)?.unwrap_or_default();
     let is_foreign = frames::id_of(&file).is_some() && side_file::is_foreign(&file, Some(head.id));
     let loss = is_foreign.then(|| loss(&path, "is of another log, or newer than the log"));
     Ok(Recovered { head, loss, ..Recovered::default() })

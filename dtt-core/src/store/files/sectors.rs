@@ -8,8 +8,21 @@ use crate::store::formats::pages::PAGE_SIZE;
 
 const ATTEMPTS: usize = 3;
 
+/// A weak check of the disk: Linux answers the flush of an unchanged file itself if the device has no write cache. So a caller must not
+/// discard anything on this evidence alone.
+pub(super) fn flush(file: &dyn StorageBackend) -> io::Result<()> {
+    Ok(file.sync_data()?)
+}
+
 /// Reads a range within a file. Returns the offsets of the pages that keep failing while the disk works. They read as zeros.
-pub(super) fn read(file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> io::Result<Vec<u64>> {
+///
+/// `check_disk` precedes the last attempt at a page, and its error ends the read.
+pub(super) fn read(
+    file: &dyn StorageBackend,
+    offset: u64,
+    out: &mut [u8],
+    check_disk: impl Fn(&dyn StorageBackend) -> io::Result<()>,
+) -> io::Result<Vec<u64>> {
     let mut unreadable = Vec::new();
     if file.read(offset, out).is_ok() {
         return Ok(unreadable);
@@ -20,8 +33,7 @@ pub(super) fn read(file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> io
             continue;
         }
 
-        // The system's cache may answer a read of another page, but a flush needs the disk.
-        file.sync_data()?;
+        check_disk(file)?;
 
         if let Err(error) = file.read(start, page) {
             tracing::debug!(target: "dtt::topic", error = %io::Error::from(error), start, "a page cannot be read");

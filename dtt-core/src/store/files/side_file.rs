@@ -9,9 +9,12 @@ use data_encoding::HEXLOWER;
 use redb::StorageBackend;
 
 use super::disk::{self, Identity};
-use crate::store::formats::{
-    frames::{self, FileId},
-    redo_records,
+use crate::{
+    base::random,
+    store::formats::{
+        frames::{self, FileId},
+        redo_records,
+    },
 };
 
 /// So many of the last bytes are compared, to notice a file that was overwritten in place.
@@ -35,6 +38,39 @@ pub(crate) fn beside(database: &Path, suffix: &str) -> PathBuf {
     path.into()
 }
 
+/// Tells whether the disk of a log works.
+pub(crate) trait DiskCheck {
+    /// Writes to the disk, and flushes that write. The system may answer a read or an empty flush without the disk.
+    fn flush_a_write(&self) -> io::Result<()>;
+}
+
+/// A side file's content, or `None` if there is no such file. Fails while the disk is gone.
+///
+/// A file that stays unreadable on a working disk is set aside, and what could be read takes its place. That happens here, and not when
+/// the file is about to be overwritten: by then it might be readable again, and pass for one that was replayed.
+pub(crate) fn read(path: &Path, check: &dyn DiskCheck) -> io::Result<Option<Vec<u8>>> {
+    let Some(content) = disk::read_content(path, |_| check.flush_a_write())? else { return Ok(None) };
+
+    if !content.is_whole {
+        let copy = beside(path, ".readable");
+        replace_unreadable(path, &copy, &content.bytes).inspect_err(|_| disk::remove(&copy))?;
+    }
+    Ok(Some(content.bytes))
+}
+
+fn replace_unreadable(path: &Path, copy: &Path, readable: &[u8]) -> io::Result<()> {
+    let file = disk::open(copy)?;
+    file.set_len(0)?;
+    file.write(0, readable)?;
+    file.sync_data()?;
+    drop(file);
+
+    let aside = beside(path, &format!(".unreadable-{:016x}", random::any::<u64>()));
+    disk::rename(path, &aside)?;
+    tracing::warn!(target: "dtt::topic", "a part of {} cannot be read; the original is {}", path.display(), aside.display());
+    disk::rename(copy, path)
+}
+
 /// Whether a file has content that was not written under this id. A file of an earlier release has no id, and is expected with `None`.
 pub(crate) fn is_foreign(file: &[u8], expected: Option<FileId>) -> bool {
     file.len() > frames::HEADER && frames::id_of(file) != expected
@@ -48,9 +84,9 @@ pub(crate) fn set_aside(path: &Path, content: &[u8]) -> io::Result<()> {
 }
 
 /// Moves the side file with this id from where the database was before, unless it is here already.
-pub(crate) fn fetch(from: &Path, to: &Path, id: FileId) -> io::Result<()> {
-    let here = disk::read(to)?.unwrap_or_default();
-    if frames::id_of(&here) == Some(id) || disk::read(from)?.and_then(|it| frames::id_of(&it)) != Some(id) {
+pub(crate) fn fetch(from: &Path, to: &Path, id: FileId, check: &dyn DiskCheck) -> io::Result<()> {
+    let here = read(to, check)?.unwrap_or_default();
+    if frames::id_of(&here) == Some(id) || read(from, check)?.and_then(|it| frames::id_of(&it)) != Some(id) {
         return Ok(());
     }
     if is_foreign(&here, Some(id)) {

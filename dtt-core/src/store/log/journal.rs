@@ -9,10 +9,7 @@ use std::{
 use crate::{
     base::random,
     store::{
-        files::{
-            disk,
-            side_file::{self, SideFile},
-        },
+        files::side_file::{self, DiskCheck, SideFile},
         formats::frames::{self, FileId, Frame},
         memory::{entry::Entry, value_row::ValueRow},
     },
@@ -97,8 +94,13 @@ fn decode_released(file: &[u8], open: impl Fn(&[u8]) -> Option<Journaled>) -> Ve
 
 impl Journal {
     /// Opens it, and returns what an earlier process has left. A file that cannot be continued stays as it is until [`Journal::renew`].
-    pub(super) fn open(path: PathBuf, named: Option<FileId>, key: &LogKey) -> io::Result<(Self, Recovered)> {
-        let bytes = disk::read(&path)?.unwrap_or_default();
+    pub(super) fn open(
+        path: PathBuf,
+        named: Option<FileId>,
+        key: &LogKey,
+        check: &dyn DiskCheck,
+    ) -> io::Result<(Self, Recovered)> {
+        let bytes = side_file::read(&path, check)?.unwrap_or_default();
         let recovered = decode(&path, named, &bytes, key);
         let end = recovered.records.last().map_or(frames::HEADER, |record| record.end);
         let file = match frames::id_of(&bytes) {
@@ -116,10 +118,10 @@ impl Journal {
 
     /// Makes the file anew if it is not open or not in its place, provided that the database has all of it up to `on_disk`. Returns the
     /// file's id if the database does not have that yet.
-    pub(super) fn renew(&mut self, on_disk: OnDisk) -> io::Result<Option<FileId>> {
+    pub(super) fn renew(&mut self, on_disk: OnDisk, check: &dyn DiskCheck) -> io::Result<Option<FileId>> {
         if self.is_within(on_disk) && !self.file.as_ref().is_some_and(SideFile::is_in_place) {
             let id = self.file.take().map(|file| file.id).or(self.named);
-            let found = disk::read(&self.path)?.unwrap_or_default();
+            let found = side_file::read(&self.path, check)?.unwrap_or_default();
             if side_file::is_foreign(&found, id) {
                 side_file::set_aside(&self.path, &found)?;
             }
@@ -166,8 +168,8 @@ impl Journal {
     }
 
     /// Closes it, and drops its records.
-    pub(super) fn discard(&mut self) -> io::Result<()> {
-        self.renew(OnDisk { position: u64::MAX, value: u64::MAX })?;
+    pub(super) fn discard(&mut self, check: &dyn DiskCheck) -> io::Result<()> {
+        self.renew(OnDisk { position: u64::MAX, value: u64::MAX }, check)?;
         self.file.take().map_or(Ok(()), |mut file| file.truncate())
     }
 }

@@ -104,7 +104,7 @@ impl Recovery<'_> {
         let path = log.file.journal_path()?;
         let (named, rows) =
             log.file.with_rebuild(|tables| Ok((tables.journal_id(topic)?, tables.rows(Kind::Salvage, &[topic])?)))?;
-        let (opened, own) = Journal::open(path.clone(), named, &log.key)?;
+        let (opened, own) = Journal::open(path.clone(), named, &log.key, &log.file)?;
 
         let mut losses = Vec::new();
         let mut stranded = Vec::new();

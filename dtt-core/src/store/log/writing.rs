@@ -158,7 +158,7 @@ impl Writer {
     fn write_or_delete(&self, ending: Option<Ending>) -> Result<()> {
         if let Some(Ending::Delete) = ending {
             self.log.file.delete()?;
-            self.log.journal.lock().unpoisoned().discard()?;
+            self.log.journal.lock().unpoisoned().discard(&self.log.file)?;
             return Ok(());
         }
 
@@ -239,7 +239,7 @@ impl Writer {
         let topic = &log.file.topic;
         let Status { on_disk: position, values_on_disk: value, .. } = *log.status.borrow();
         let on_disk = OnDisk { position, value };
-        let id = log.journal.lock().unpoisoned().renew(on_disk)?;
+        let id = log.journal.lock().unpoisoned().renew(on_disk, &log.file)?;
 
         let mut rows: Vec<RowChange> = log.lock().salvaged.iter().cloned().map(RowChange::removal).collect();
         rows.extend(id.map(|id| RowChange::of(Kind::Journal, &[topic], Some(id.to_vec()))));
