@@ -112,10 +112,20 @@ class Publish(Job):
     takes_turns = True
 
     def run(self, turns: Turns, console: Console) -> dict[str, Any]:
-        receipts = Receipts(self.stores)
-        sender = _Sender(self, console, receipts)
+        host = turns.acquire()
+        other_stores = host.other_stores(self.stores)
+        sender = _Sender(self, console, Receipts(other_stores))
         try:
-            return dataclasses.asdict(sender.send_with_log(turns) if self.has_log else sender.send(turns.acquire()))
+            if other_stores is None:
+                outcome = sender.send_to_keepers_log(host)
+            elif self.has_log:
+                outcome = sender.send_with_log(turns)
+            else:
+                outcome = sender.send(host)
+
+            if host.is_keeper:
+                host.topic.flush()
+            return dataclasses.asdict(outcome)
         finally:
             sender.use(None)
 
@@ -155,9 +165,7 @@ class _Sender:
         start = first.topic.cursor_before(0)
         stats = first.topic.stats()
         has_earlier = stats.stored_bytes > 0 or stats.value_keys > 0
-        if job.listed_key is not None:
-            # A new member gets the list from the first member that it meets, and cannot publish before.
-            any(job.listed_key in first.topic.access().members for _ in _job.attempts(job.wait))
+        self._wait_until_listed(first)
         for batch in self._input(first):
             for content in batch:
                 self._publish(turns.acquire(), content)
@@ -185,6 +193,20 @@ class _Sender:
         if dropped := self._receipts.missing_from_log(turns.acquire().topic, start):
             return Outcome(self._sent(), self._first_unconfirmed(), dropped)
         return Outcome(self._sent(), hint=f"no other member has confirmed it; it is in the log, and {later}")
+
+    def send_to_keepers_log(self, host: Host) -> Outcome:
+        """The keeper's own log is the one store that is needed, so no member has to be there."""
+        self._wait_until_listed(host)
+        for batch in self._input(host):
+            for content in batch:
+                self._publish(host, content)
+            self.use(host)
+        return Outcome(self._sent())
+
+    def _wait_until_listed(self, host: Host) -> None:
+        """A new member gets the list from the first member that it meets, and cannot publish before."""
+        if (key := self._job.listed_key) is not None:
+            any(key in host.topic.access().members for _ in _job.attempts(self._job.wait))
 
     def _input(self, host: Host) -> Iterator[list[bytes]]:
         """The messages in batches, with empty batches between them while the input blocks."""

@@ -35,7 +35,8 @@ class Receipts:
     Unconfirmed messages are kept as ranges of numbers, so memory does not grow while nobody confirms.
     """
 
-    def __init__(self, stores: int) -> None:
+    def __init__(self, stores: int | None) -> None:
+        """With ``stores`` of None, a message needs no confirmation."""
         self._stores = stores
         self._changed = threading.Condition()
         self._open: deque[_Run] = deque()
@@ -60,6 +61,11 @@ class Receipts:
     def expect(self, message: dtt.MessageId) -> None:
         """Adds a message that was just published."""
         with self._changed:
+            self.sent += 1
+            if self._stores is None:
+                self.confirmed += 1
+                return
+
             last = self._open[-1] if self._open else None
             if last is None:
                 self._progressed_at = time.monotonic()
@@ -68,7 +74,6 @@ class Receipts:
                 last.count += 1
             else:
                 self._open.append(_Run(message, 1))
-            self.sent += 1
 
     def wait(self, seconds: float) -> bool:
         """Waits until all messages are confirmed, and returns whether they are."""
@@ -112,6 +117,7 @@ class Receipts:
                 return
 
     def _confirm(self, topic: Topic, messages: list[dtt.MessageId]) -> None:
+        assert self._stores is not None, "no message is open otherwise"
         # A call that is forgotten is canceled.
         calls = [topic._native.confirm(*message, self._stores, CALL_TIMEOUT) for message in messages]
         for message, call in zip(messages, calls, strict=True):

@@ -79,18 +79,30 @@ class WriteValue(_Write):
         host = turns.acquire()
         # It refuses a wrong key before anything waits.
         host.topic.get(self.key)
+        other_stores = host.other_stores(self.stores)
+        if other_stores is None:
+            _read_on_keeper(host, self.key, self.wait)
+        else:
+            self._prepare(host)
+
+        try:
+            self._write(host, other_stores)
+        except dtt.UnconfirmedError:
+            self._settle_for_log(host, console)
+        except dtt.TimeoutError as error:
+            raise Failed(NOBODY, f"{error} (--wait)") from None
+
+        if host.is_keeper:
+            host.topic.flush()
+
+    def _prepare(self, host: Host) -> None:
+        """Precedes a write that another member has to confirm."""
         if not self.has_log:
             host.wait_for_neighbor(self.wait)
         # A node with a log writes at once. Its write would lose to a value from a clock that was ahead, and a keeper
         # would confirm it all the same.
         if host.log is not None and (self.stores or not self.has_log):
             self._look_up(host)
-        try:
-            self._write(host, self.stores)
-        except dtt.UnconfirmedError:
-            self._settle_for_log(host, console)
-        except dtt.TimeoutError as error:
-            raise Failed(NOBODY, f"{error} (--wait)") from None
 
     def _look_up(self, host: Host) -> None:
         is_written = False
@@ -124,9 +136,13 @@ class DeleteValues(_Write):
 
     def run(self, turns: Turns, console: Console) -> None:
         host = turns.acquire()
-        # With --stores, the deletions have to beat what the keepers have, so the log alone is not enough.
-        keys = list(_read(host, self.filter, self.wait, self.has_log and not self.stores))
-        deleted, stores = 0, self.stores
+        stores = host.other_stores(self.stores)
+        if stores is None:
+            keys = list(_read_on_keeper(host, self.filter, self.wait))
+        else:
+            # With --stores, the deletions have to beat what the keepers have, so the log alone is not enough.
+            keys = list(_read(host, self.filter, self.wait, self.has_log and not self.stores))
+        deleted = 0
         is_confirmed = True
         try:
             for start in range(0, len(keys), PIPELINE):
@@ -143,6 +159,8 @@ class DeleteValues(_Write):
                     deleted += 1
         finally:
             console.print(f"deleted keys: {deleted}")
+        if host.is_keeper:
+            host.topic.flush()
         if not is_confirmed:
             self._settle_for_log(host, console)
 
@@ -236,6 +254,14 @@ def _read(host: Host, filter: str, wait: float, has_log: bool) -> dict[str, dtt.
         why = "catching up has not finished" if host.topic.is_joined else "nobody is there"
         hint = "; --wait 0 reads the log alone" if has_log else ""
         raise Failed(NOBODY, f"{why} after {wait:g} s (--wait){why_alone(host.topic)}{hint}") from None
+
+
+def _read_on_keeper(host: Host, filter: str, wait: float) -> dict[str, dtt.Value]:
+    """A keeper that has just started first catches up with its neighbors, so that its next write beats their values."""
+    if host.topic.is_joined:
+        with contextlib.suppress(dtt.TimeoutError, dtt.UnsupportedError, dtt.RefusedError):
+            return host.topic.values(filter, timeout=wait)
+    return host.topic.values(filter, wait=False)
 
 
 def _shown_deletion(key: str, form: str) -> bytes:
