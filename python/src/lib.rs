@@ -16,6 +16,7 @@ mod gateway;
 mod ids;
 mod join_target;
 mod log;
+mod log_limits;
 mod mailbox;
 mod member;
 mod node;
@@ -55,6 +56,8 @@ mod _dtt {
     use super::ids::{NodeId, SecretKey, TopicId};
     #[pymodule_export]
     use super::log::{set_log_level, stop_log, take_log};
+    #[pymodule_export]
+    use super::log_limits::saved_log_limits;
     #[pymodule_export]
     use super::mailbox::{stop_wakes, take_wakes};
     #[pymodule_export]

@@ -203,6 +203,16 @@ impl Topic {
         Call::begin(async move { topic.set_log_record(&name, &value).await }, nothing)
     }
 
+    fn save_log_limits(&self, text: Vec<u8>) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.save_log_limits(text).await }, nothing)
+    }
+
+    /// How many messages the log's start has deleted since the last call: under `log.keep`, and under `log.size`.
+    fn take_trimmed_at_start(&self) -> Result<(u64, u64), Fault> {
+        Ok(self.0.get()?.take_trimmed_at_start())
+    }
+
     /// Writes a copy of the log into an empty file that exists.
     fn copy_log(&self, path: PathBuf) -> Result<Call, Fault> {
         let topic = self.0.get()?.clone();

@@ -107,6 +107,8 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
                 assert output.splitlines()[-1] == line, content
 
     assert len(list(tmp_path.glob("var/lib/dtt.broken.*/dtt/messages"))) == 3
+    limits = re.findall("the limits of each topic are (.*)", (tmp_path / "journal").read_text())
+    assert limits == 4 * ["log.keep=365d and log.size=1024MiB"], "each restore keeps the limits"
     for secret in "laptop/ticket", "laptop/invitation", "phone/invitation", "phone/ticket", "var/lib/dtt/tickets/team":
         assert stat.S_IMODE((tmp_path / secret).stat().st_mode) == 0o600, secret
     if analyze := shutil.which("systemd-analyze"):

@@ -43,7 +43,7 @@ def keep_once(shell: Shell, folder: Path, options: str) -> str:
 def test_only_a_clear_limit_deletes_a_keepers_messages(shell: Shell, tmp_path: Path) -> None:
     log = ("--log", tmp_path / "messages")
     assert shell.run("pub", *log, "--wait", "0", "--lines", input=50 * b"old\n")[0] == 0
-    assert "are log.keep=365d and log.size=256MiB" in keep_once(shell, tmp_path, "log.keep=365d")
+    assert "are log.keep=365d and log.size=256MiB" in keep_once(shell, tmp_path, "log.keep=365d,log.size=default")
 
     said = keep_once(shell, tmp_path, "log.keep=6m\nlog.size=500")
     assert "are log.keep=365d and log.size=256MiB" in said
@@ -60,7 +60,7 @@ def test_only_a_clear_limit_deletes_a_keepers_messages(shell: Shell, tmp_path: P
         (None, "log.keep=6m", "log.size=500", "6min 500B"),
         ("log.keep=1h,log.size=1MiB", "", "", "1h 1MiB"),
         ("log.keep=1h,log.size=1MiB", "log.keep=59m", "log.size=4095", "1h 1MiB"),
-        ("log.keep=1h,log.size=1MiB", "log.keep=61m", "log.size=4096", "61min 4KiB"),
+        ("log.keep=1h,log.size=1MiB", "log.keep=61m", "log.size=4096B", "61min 4KiB"),
         ("log.keep=1h", "log.keep=6m", "log.keep=6min", "6min 256MiB"),
         ("log.keep=1h", "log.keep=6min", "LOG.KEEP = '6 m'", "1h 256MiB"),
         ("\ufefflog.keep=365d\r\nlog.size=1GiB\r\n", "log.keep=default", "", "90d 1024MiB"),
@@ -77,7 +77,8 @@ def test_which_limits_are_in_force(
     monkeypatch.setenv("DTT_CONFIG", variable)
 
     options = cli.parser().parse_args(["keep", "ticket", "--dir", str(tmp_path), "--config", str(tmp_path / "options")])
-    config = _limits.restore(tmp_path, options, _options.network(options))
+    config = _options.network(options)
+    config = _limits.apply(_limits.choose(tmp_path, options, config), config)
 
     keep, size = in_force.split()
     assert _limits.settings(config) == [f"log.keep={keep}", f"log.size={size}"]
@@ -103,14 +104,17 @@ def test_a_keeper_that_cannot_save_its_limits_runs(shell: Shell, tmp_path: Path)
 
 
 def test_the_library_warns_of_ambiguous_limits_only(caplog: pytest.LogCaptureFixture) -> None:
-    for text in "log.keep=6min", "log.size=500B", "log.size=4096", "close_timeout=6m", "log.keep=6m,log.keep=6d":
+    for text in "log.keep=6min", "log.size=500B", "log.size=1048576", "close_timeout=6m", "log.keep=6m,log.keep=6d":
         dtt.NodeConfig().with_options(text)
     log = dtt.NodeConfig().with_options("log.keep=6m,log.size=4095").topics.log
+    dtt.NodeConfig().with_options("log.keep=1.095d,log.size=4096")
 
     assert (log.keep, log.size) == (360, 4095)
     assert [message for message in caplog.messages if " means " in message] == [
         "log.keep: 6m means 6 minutes, not 6 months; write 6min, or a number of days",
         "log.size: 4095 means 4095 bytes, not 4095 MiB; write 4095B or 4095MiB",
+        "log.keep: 1.095 means a decimal fraction, not 1095; write 1095, or 1.0950 for the fraction",
+        "log.size: 4096 means 4096 bytes, not 4096 KiB; write 4096B or 4096KiB",
     ]
 
 

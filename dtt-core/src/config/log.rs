@@ -8,26 +8,42 @@ use super::{
 /// A hundred years are forever.
 const KEEP: Limits = Limits::Time(Duration::from_secs(1), Duration::from_secs(36_500 * 24 * 3600));
 /// The number fits into 32 bits, so that it fits everywhere.
-const SIZE: Limits = Limits::Size(1, 4095 << 20);
+const SIZE: Limits = Limits::Size(1, MAX_MEBIBYTES << 20);
+const MAX_MEBIBYTES: u64 = 4095;
 const LOCK_WAIT: Limits = Limits::Time(Duration::ZERO, Duration::from_secs(24 * 3600));
-/// A smaller `log.size` without a unit would also be within the limits as MiB.
-const LEAST_BARE_SIZE: u64 = 4096;
+/// A smaller `log.size` without a unit is more likely meant as KiB or MiB than as bytes.
+const LEAST_BARE_SIZE: u64 = 1 << 20;
 
 /// A warning with both readings, if an option's valid text may be meant as a much higher limit.
 pub(crate) fn ambiguous_limit(key: &str, text: &str) -> Option<String> {
-    match key {
-        "log.keep" => {
-            let count = number_before(text, "m")?;
-            Some(format!(
-                "{key}: {count}m means {count} minutes, not {count} months; write {count}min, or a number of days"
-            ))
-        }
-        "log.size" if parse_size(text)? < LEAST_BARE_SIZE => {
-            let count = number_before(text, "")?;
-            Some(format!("{key}: {count} means {count} bytes, not {count} MiB; write {count}B or {count}MiB"))
-        }
+    let readings = match key {
+        "log.keep" => point_readings(text).or_else(|| minute_readings(text)),
+        "log.size" => point_readings(text).or_else(|| bare_size_readings(text)),
         _ => None,
-    }
+    }?;
+    Some(format!("{key}: {readings}"))
+}
+
+/// Many languages write a point between the thousands.
+fn point_readings(text: &str) -> Option<String> {
+    let numbers = text.split(|sign: char| !sign.is_ascii_digit() && sign != '.');
+    let (whole, part) = numbers.filter_map(|number| number.split_once('.')).find(|(_, part)| part.len() == 3)?;
+    Some(format!(
+        "{whole}.{part} means a decimal fraction, not {whole}{part}; write {whole}{part}, or {whole}.{part}0 for the fraction"
+    ))
+}
+
+fn minute_readings(text: &str) -> Option<String> {
+    let count = number_before(text, "m")?;
+    Some(format!("{count}m means {count} minutes, not {count} months; write {count}min, or a number of days"))
+}
+
+fn bare_size_readings(text: &str) -> Option<String> {
+    let bytes = parse_size(text).filter(|bytes| *bytes < LEAST_BARE_SIZE)?;
+    let count = number_before(text, "")?;
+    // The advice must be within the option's range.
+    let unit = if bytes <= MAX_MEBIBYTES { "MiB" } else { "KiB" };
+    Some(format!("{count} means {count} bytes, not {count} {unit}; write {count}B or {count}{unit}"))
 }
 
 settings! {

@@ -14,8 +14,6 @@ pub mod proto;
 mod timers;
 
 pub(crate) use self::budget::{Budget, REQUEST_COST};
-#[cfg(feature = "net")]
-pub use self::log::LogCheck;
 #[cfg(any(all(test, feature = "net"), feature = "simulation", feature = "fuzzing"))]
 pub(crate) use self::memory::log_index::{Coverage, IndexChanges};
 #[cfg(any(feature = "net", feature = "fuzzing"))]
@@ -33,3 +31,5 @@ pub(crate) use self::{
     memory::entry::Entry,
     proto::{Begun, Day, Has, from_frame, to_frames},
 };
+#[cfg(feature = "net")]
+pub use self::{files::limits::saved_log_limits, log::LogCheck};

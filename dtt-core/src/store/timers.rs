@@ -10,6 +10,8 @@ pub(super) const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) const LOG_RELEASE_WAIT: Duration = Duration::from_secs(3);
 /// The longest sleep of an idle writer, which then records how long the log has been open.
 pub(super) const MAX_IDLE: Duration = Duration::from_secs(3600);
+/// A message of an earlier process that expires this soon after the log was opened counts as deleted by the start.
+pub(super) const START_PERIOD: Duration = Duration::from_secs(60);
 /// A log forgets no younger session. This is twice the error that clocks may have, so the horizon stays behind every live message.
 pub(super) const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// How long after its start a partial download may be resumed.

@@ -17,6 +17,7 @@ from dtt.cli._control.record import Subject
 from dtt.cli._control.server import Holder
 from dtt.cli._health import Served
 from dtt.cli._peek import printable
+from dtt.cli._saved_limits import Limits
 from dtt.cli._tickets import Content, TicketFiles
 
 #: How often the ticket files, the topics' health and the node's addresses are looked at, in seconds.
@@ -54,12 +55,13 @@ def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[K
     folder = Path(options.dir)
     _session.exit_on_signals(is_service=True)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    (folder / "invitations").mkdir(mode=0o700, exist_ok=True)
+    (folder / _limits.INVITATIONS).mkdir(mode=0o700, exist_ok=True)
     config = _config(options, folder)
     with contextlib.ExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
+        limits = _limits.choose(folder, options, config)
         try:
-            node = stack.enter_context(blocking.Node(config))
+            node = stack.enter_context(blocking.Node(_limits.apply(limits, config)))
         except dtt.BindError as error:
             if options.port is None:
                 raise
@@ -67,7 +69,9 @@ def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[K
         stack.enter_context(holder.serving())
         # `dtt status --dir` looks here, also if `log.path` is elsewhere.
         holder.claim(Subject.of_log(folder / _limits.LOG))
-        yield Keeper(node, holder, options, admins)
+        keeper = Keeper(node, holder, options, admins, limits)
+        stack.callback(keeper.report_deleted)
+        yield keeper
 
 
 @dataclass
@@ -89,7 +93,7 @@ class _Entry:
 
 class Keeper:
     def __init__(
-        self, node: blocking.Node, holder: Holder, options: argparse.Namespace, admins: set[dtt.NodeId]
+        self, node: blocking.Node, holder: Holder, options: argparse.Namespace, admins: set[dtt.NodeId], limits: Limits
     ) -> None:
         self.node = node
         self.holder = holder
@@ -98,7 +102,8 @@ class Keeper:
         self.problem: str | None = None
         self._options = options
         self._admins = admins
-        self._invitations = self.folder / "invitations"
+        self._unsaved_limits = limits
+        self._invitations = self.folder / _limits.INVITATIONS
         self._log = node.config.topics.log.path or self.folder / _limits.LOG
         self._entries: dict[str, _Entry] = {}
         self._statuses: dict[dtt.TopicId, str] = {}
@@ -119,7 +124,6 @@ class Keeper:
             if entry.invitation_error is not None:
                 raise OSError(entry.invitation_error)
 
-        _limits.save(self.folder, self.node.config)
         self.holder.offer(self.node, self.served())
 
     def update(self, files: Mapping[str, Content]) -> None:
@@ -141,6 +145,7 @@ class Keeper:
             if isinstance(content, dtt.Ticket) and (content != entry.ticket or _is_due(entry)):
                 self._join(entry, content)
             self._invite(name, entry)
+        self.report_deleted()
         for id in before.keys() - self.topics().keys():
             self._statuses.pop(id, None)
             try:
@@ -172,6 +177,12 @@ class Keeper:
                 entry.told = trouble
         return not (refusals and all(refusals))
 
+    def report_deleted(self) -> None:
+        """A start may delete messages long after the join, since downtime counts only once a member is there."""
+        for name, entry in self._entries.items():
+            if entry.topic is not None:
+                _limits.report_deleted(_shown(name), entry.topic, self.node.config)
+
     def _served(self, name: str, entry: _Entry) -> Served:
         problem = entry.file_error or entry.join_error or self.problem or entry.invitation_error
         if problem is None and self.node.config.topics.delivery.publish_only:
@@ -180,7 +191,8 @@ class Keeper:
         if entry.ticket is not None and entry.join_error is not None:
             failure = _health.JoinFailure(entry.ticket._identify()[1], entry.join_error)
         shown = None if problem is None else _shown(str(problem))
-        return Served(_shown(name), entry.topic, self._log, shown, failure=failure)
+        is_kept = not self.node.config.topics.delivery.publish_only
+        return Served(_shown(name), entry.topic, self._log, shown, failure=failure, is_kept=is_kept)
 
     def _join(self, entry: _Entry, ticket: dtt.Ticket) -> None:
         entry.ticket, entry.tried_at = ticket, time.monotonic()
@@ -188,6 +200,9 @@ class Keeper:
         try:
             nick, shared = self._options.nick, _options.access_dir(self._options, ticket)
             entry.topic = topic = _session.join(self.node, ticket, None, nick=nick, log=self._log, access_dir=shared)
+            # Only the first join saves them. A later one would undo an edit of the file that waits for the next start.
+            _limits.save(self.folder, topic, self._unsaved_limits)
+            self._unsaved_limits = Limits()
             if self._admins and ticket.owner == self.node.id and not topic._native.lacks_access_list():
                 # A restart with the same command line must not fail over an admin that was removed since.
                 topic.grant(self._admins - topic.access().removed, "admin")
@@ -230,7 +245,6 @@ def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:
     options.key_file = options.key_file or str(folder / "key")
     config = _options.node(options, state_dir=folder / "state")
     _session.require_v2(options, config)
-    config = _limits.restore(folder, options, config)
     if options.port is None:
         return config
     hosts = [address.rpartition(":")[0] for address in config.bind_addresses] or ["0.0.0.0"]

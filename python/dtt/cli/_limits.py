@@ -1,103 +1,163 @@
-"""The limits of a keeper's log. Its folder remembers them, since one start with lower ones deletes messages for good."""
+"""Which limits a keeper's log has. One start with lower ones deletes messages for good, so only the operator lowers them."""
 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
 from pathlib import Path
 from typing import cast
 
 import dtt
-from dtt import _dtt
-from dtt.cli import _files, _options
+from dtt import _dtt, blocking
+from dtt.cli import _files, _offline, _options, _saved_limits
+from dtt.cli._saved_limits import KEYS, Limits, setting
 
-#: The name of an option file in the keeper's folder.
+#: The names of an option file, of the log, and of the folder of tickets to hand out, in the keeper's folder.
 FILE = "limits"
-
-#: The log's name in the keeper's folder.
 LOG = "messages"
+INVITATIONS = "invitations"
+
+_DEFAULTS = _saved_limits.parse("log.keep=default,log.size=default")
+
+#: These stand in for unknown limits, since no operator can have given higher ones.
+_HIGHEST = _saved_limits.parse(_offline.EVERYTHING)
 
 
-def restore(folder: Path, options: argparse.Namespace, config: dtt.NodeConfig) -> dtt.NodeConfig:
-    """``config`` with each remembered limit that is not given, or is lowered in an ambiguous spelling."""
-    remembered = _read(folder / FILE)
+class _Choice:
+    """The limits of one log. They begin as those in the log, which the file and then the options may change."""
 
-    for key, limit in _limits(config).items():
-        if key not in remembered:
-            continue
+    def __init__(self, log: Path, file: Path | None) -> None:
+        self._is_new = _is_new(log)
+        self._log = log
+        self.known = _saved_limits.read_log(log)
+        #: Why a lower limit was not taken, by its key.
+        self._refusals: dict[str, str] = {}
 
-        earlier = _setting(key, remembered[key])
-        given_in = [text for text in _options.texts(options).values() if key in _dtt.parse_options(text)]
-        if not given_in:
-            config = config.with_options(earlier)
-        elif limit < remembered[key] and key in _dtt.ambiguous_options(given_in[-1]):
+        if file is not None:
+            self._take_file(file)
+
+    def finish(self, options: argparse.Namespace) -> Limits:
+        """Takes the options, and warns of each limit that was refused or stays unknown."""
+        given_in = {key: text for text in _options.texts(options).values() for key in _saved_limits.parse(text)}
+        for key, text in given_in.items():
             # The library has just warned of both readings.
-            _options.tell(f"{earlier} stays in force, since an ambiguous spelling does not lower a limit")
-            config = config.with_options(earlier)
+            doubt = "an ambiguous spelling" if key in _dtt.ambiguous_options(text) else None
+            self._take(key, _saved_limits.parse(text)[key], doubt)
 
-    return config
+        limits = _DEFAULTS | self.known if self._is_new else self.known
+        for key, doubt in self._refusals.items():
+            stays = f"{setting(key, limits[key])} stays in force" if key in limits else f"{key} stays unknown"
+            _options.tell(f"{stays}, since {doubt} does not lower a limit")
+
+        if unknown := [key for key in KEYS if key not in limits]:
+            example = ",".join(setting(key, _DEFAULTS[key]) for key in unknown)
+            _options.tell(
+                f"the log {_files.shown(self._log)} has an unknown {' and '.join(unknown)}, so the highest possible "
+                "limit is used, and the log may grow; give the keeper its limits once, by --config, $DTT_CONFIG or "
+                f"the file {FILE} in its folder (the default is {example})"
+            )
+        return limits
+
+    def _take_file(self, file: Path) -> None:
+        for key, line in _saved_limits.read_file(file).items():
+            # A keeper that starts in an empty folder writes the defaults, and a backup may replace its log afterward.
+            may_be_of_another_log = line.is_unedited and (key in self.known or line.limit == _DEFAULTS[key])
+
+            doubt = None
+            if line.ambiguity is not None:
+                _options.tell(f"{_files.shown(file)}: {line.ambiguity}")
+                doubt = "an ambiguous spelling"
+            elif may_be_of_another_log:
+                doubt = f"an unedited line of {_files.shown(file)}"
+            self._take(key, line.limit, doubt)
+
+    def _take(self, key: str, limit: float, doubt: str | None) -> None:
+        """``doubt`` names the limit's source if the operator may not have meant this limit."""
+        present = self.known.get(key, 0 if self._is_new else _HIGHEST[key])
+        if doubt is not None and limit < present:
+            self._refusals[key] = doubt
+        else:
+            self._refusals.pop(key, None)
+            self.known[key] = limit
+
+
+def choose(folder: Path, options: argparse.Namespace, config: dtt.NodeConfig) -> Limits:
+    """The limits with which a keeper starts."""
+    return _Choice(Path(config.topics.log.path or folder / LOG), folder / FILE).finish(options)
+
+
+def apply(limits: Limits, config: dtt.NodeConfig) -> dtt.NodeConfig:
+    """``config`` with these limits, and with the highest possible ones for those that are unknown."""
+    return config.with_options(",".join(setting(key, limit) for key, limit in (_HIGHEST | limits).items()))
 
 
 def restore_for_log(
     log: str | os.PathLike[str] | None, options: argparse.Namespace, config: dtt.NodeConfig
 ) -> dtt.NodeConfig:
-    """:func:`restore` for another command, which may open a stopped keeper's log."""
+    """The options for another command, which may open a stopped keeper's log."""
     if not log:
         return config
 
-    path = Path(os.path.realpath(os.path.expanduser(log)))
-    if path.name != LOG or not os.path.isfile(path.with_name(FILE)):
-        return config
-    return restore(path.parent, options, config)
+    path = Path(os.path.expanduser(log))
+    file = _file_beside(path)
+    choice = _Choice(path, file)
+    is_of_keeper = file is not None or bool(choice.known)
+    return apply(choice.finish(options), config) if is_of_keeper else config
 
 
-def save(folder: Path, config: dtt.NodeConfig) -> None:
+def store_in_copy(log: Path, copy: blocking.Topic) -> None:
+    """Gives a backup the limits that are only in the file: edited ones, and those of a keeper of release 9."""
+    if limits := _Choice(log, _file_beside(log)).known:
+        _saved_limits.write_log(copy, limits)
+
+
+def save(folder: Path, topic: blocking.Topic, limits: Limits) -> None:
     """A failure only warns: a keeper with a full disk still serves its messages."""
-    path = folder / FILE
-    content = "".join(f"{setting}\n" for setting in settings(config)).encode()
+    # Limits that could not be read now may be readable at the next start.
+    if not limits:
+        return
 
-    with contextlib.suppress(OSError):
-        if path.read_bytes() == content:
-            return
+    warning = "the limits are not saved, so give them again next time"
+    try:
+        _saved_limits.write_log(topic, limits)
+    except dtt.DttError as error:
+        _options.tell(f"{warning}: {error}")
 
     try:
-        _files.replace(path, content, 0o644)
-        _files.sync_name(path)
+        _saved_limits.write_file(folder / FILE, limits)
     except OSError as error:
-        _options.tell(f"the limits are not saved, so give them again next time: {_files.shown(path)}: {error.strerror}")
+        _options.tell(f"{warning}: {_files.shown(folder / FILE)}: {error.strerror}")
+
+
+def report_deleted(name: str, topic: blocking.Topic, config: dtt.NodeConfig) -> None:
+    """Says how many messages the topic's start has deleted since the last call."""
+    counts = topic._native.take_trimmed_at_start()
+    if not any(counts):
+        return
+
+    for count, limit in zip(counts, settings(config), strict=True):
+        if count:
+            _options.tell(f"{name}: this start has deleted {count} message{'' if count == 1 else 's'} under {limit}")
 
 
 def settings(config: dtt.NodeConfig) -> list[str]:
     """Each limit as ``key=value``."""
-    return [_setting(key, limit) for key, limit in _limits(config).items()]
-
-
-def _limits(config: dtt.NodeConfig) -> dict[str, float]:
+    log = config.topics.log
     # Options hold a time as seconds, however it was given.
-    return {"log.keep": cast("float", config.topics.log.keep), "log.size": config.topics.log.size}
+    return [setting("log.keep", cast("float", log.keep)), setting("log.size", log.size)]
 
 
-def _setting(key: str, limit: float) -> str:
-    text = _dtt.show_option(key, limit)
-    return f"{key}={text}B" if text.isdigit() else f"{key}={text}"
+def _file_beside(log: Path) -> Path | None:
+    """Where the file ``limits`` belongs, if the log is in a keeper's folder, or is a link from or to one."""
+    for path in log, Path(os.path.realpath(log)):
+        if path.name == LOG and (os.path.isfile(path.with_name(FILE)) or os.path.isdir(path.with_name(INVITATIONS))):
+            return path.with_name(FILE)
+    return None
 
 
-def _read(path: Path) -> dict[str, float]:
+def _is_new(log: Path) -> bool:
+    """A disk that fails must not make a log look new."""
     try:
-        text = _files.displayed(path.read_bytes())
-    except FileNotFoundError:
-        return {}
-    except (OSError, ValueError) as error:
-        _options.tell(f"the limits in {_files.shown(path)} are ignored: {error}")
-        return {}
-
-    # A mistake in one limit must not reset the other.
-    limits: dict[str, object] = {}
-    for number, line in enumerate(text.splitlines()):
-        try:
-            # The empty lines give an error its line's number.
-            limits |= _dtt.parse_options("\n" * number + f"{line}\n")
-        except ValueError as error:
-            _options.tell(f"a line of {_files.shown(path)} is ignored: {error}")
-    return cast("dict[str, float]", limits)
+        return log.stat().st_size == 0
+    except OSError as error:
+        return isinstance(error, FileNotFoundError)

@@ -21,6 +21,7 @@ from dtt.cli import (
     _content,
     _cursor,
     _files,
+    _limits,
     _offline,
     _options,
     _session,
@@ -52,6 +53,7 @@ def run(options: argparse.Namespace) -> int:
     with _opened(ticket, path, is_named=bool(options.log)) as (topic, check):
         if options.action == "backup":
             _cursor.store_in_copy(path, topic, cursor)
+            _limits.store_in_copy(path, topic)
             # A link stays, also if its file does not exist yet.
             topic.backup(os.path.realpath(options.to))
         elif options.action == "export":

@@ -8,7 +8,7 @@ import dtt
 from dtt import blocking
 
 #: The upper limits of a log. With less, opening a log would trim what its owner has chosen to keep.
-_EVERYTHING = "log.keep=36500d,log.size=4095MiB,delivery.max_payload=64MiB,values.size=1024MiB"
+EVERYTHING = "log.keep=36500d,log.size=4095MiB,delivery.max_payload=64MiB,values.size=1024MiB"
 
 
 def without_internet(config: dtt.NodeConfig) -> dtt.NodeConfig:
@@ -22,7 +22,7 @@ def without_internet(config: dtt.NodeConfig) -> dtt.NodeConfig:
 def isolated() -> dtt.NodeConfig:
     """The options of a node that only opens logs: it is on loopback, and nobody can find it."""
     config = dtt.NodeConfig(bind_addresses=["127.0.0.1:0"], secret_key=dtt.SecretKey.generate())
-    return without_internet(config.with_options(_EVERYTHING))
+    return without_internet(config.with_options(EVERYTHING))
 
 
 def identify(name: str | dtt.Ticket, secret: bytes | None) -> tuple[dtt.Ticket, dtt.TopicId]:

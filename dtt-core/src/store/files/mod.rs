@@ -9,6 +9,7 @@ pub(crate) mod disk;
 pub(super) mod error;
 pub(super) mod file;
 mod integrity;
+pub(super) mod limits;
 mod migration;
 mod open_file;
 mod rebuilding;

@@ -37,6 +37,8 @@ pub(crate) const FORMAT: &[u8] = b"format";
 pub(crate) const HEAD: &[u8] = b"redo log";
 pub(crate) const ORIGIN: &[u8] = b"origin";
 pub(crate) const FILE_ROWS: [&[u8]; 3] = [FORMAT, HEAD, ORIGIN];
+/// The key of a keeper's limits in [`METADATA`]. Unlike the rows above, a backup has this one.
+pub(crate) const LIMITS: &[u8] = b"limits";
 
 pub(crate) mod format {
     pub(crate) const CLOSED: u8 = 2;

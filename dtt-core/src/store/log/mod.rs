@@ -9,6 +9,7 @@ mod closing;
 mod cursors;
 mod journal;
 mod keepers;
+mod limits;
 mod migration;
 mod oldest_first;
 mod opening;

@@ -33,24 +33,35 @@ struct Mark {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Retention(Vec<Mark>);
+pub(super) struct Retention {
+    marks: Vec<Mark>,
+    #[serde(skip)]
+    pub(super) trimmed_at_start: TrimmedAtStart,
+}
+
+/// How many messages this process has trimmed because they were beyond a limit when the log was opened.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct TrimmedAtStart {
+    pub(super) by_age: u64,
+    pub(super) by_size: u64,
+}
 
 impl Retention {
     /// Records when an entry was stored.
     pub(super) fn note(&mut self, position: u64, now: Time, keep_ms: u64) {
         let is_alike = |mark: &Mark| mark.first.unix_ms.is_some() == now.unix_ms.is_some();
-        match self.0.last_mut().filter(|mark| is_alike(mark) && now.since(&mark.first) < keep_ms / EXPIRY_BUCKETS) {
+        match self.marks.last_mut().filter(|mark| is_alike(mark) && now.since(&mark.first) < keep_ms / EXPIRY_BUCKETS) {
             Some(mark) => {
                 mark.position = position;
                 mark.last = now;
             }
-            None => self.0.push(Mark { position, first: now, last: now }),
+            None => self.marks.push(Mark { position, first: now, last: now }),
         }
     }
 
     /// The clock was confirmed. What was stored while it was not counts as stored now, at the latest.
     pub(super) fn confirm(&mut self, unix_ms: u64) {
-        let times = self.0.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
+        let times = self.marks.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
         for time in times {
             time.unix_ms.get_or_insert(unix_ms);
         }
@@ -58,7 +69,7 @@ impl Retention {
 
     /// The wall clock has stepped forward by this much. The entries keep their ages.
     pub(super) fn postpone(&mut self, step_ms: u64) {
-        let times = self.0.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
+        let times = self.marks.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
         for time in times {
             time.unix_ms = time.unix_ms.map(|unix_ms| unix_ms.saturating_add(step_ms));
         }
@@ -66,17 +77,17 @@ impl Retention {
 
     /// The position up to which entries are too old.
     pub(super) fn expired(&self, now: Time, keep_ms: u64) -> Option<u64> {
-        self.0.iter().take_while(|mark| now.since(&mark.last) >= keep_ms).last().map(|mark| mark.position)
+        self.marks.iter().take_while(|mark| now.since(&mark.last) >= keep_ms).last().map(|mark| mark.position)
     }
 
     /// No entry before this position is left.
     pub(super) fn forget_before(&mut self, position: u64) {
-        self.0.retain(|mark| mark.position >= position);
+        self.marks.retain(|mark| mark.position >= position);
     }
 
     /// The age of the oldest entry, at most.
     pub(super) fn oldest_ms(&self, now: Time) -> Option<u64> {
-        self.0.first().map(|mark| now.since(&mark.first))
+        self.marks.first().map(|mark| now.since(&mark.first))
     }
 }
 
@@ -103,6 +114,6 @@ mod tests {
     fn marks_do_not_grow_with_the_entries() {
         let mut retention = Retention::default();
         (0..KEEP).for_each(|ms| retention.note(ms, Time { open_ms: ms, unix_ms: None }, KEEP));
-        assert_eq!(retention.0.len() as u64, EXPIRY_BUCKETS);
+        assert_eq!(retention.marks.len() as u64, EXPIRY_BUCKETS);
     }
 }

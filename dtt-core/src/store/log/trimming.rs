@@ -218,7 +218,7 @@ impl<'a> Scan<'a> {
 
     /// Takes the chosen entries out of the index. Returns whether there were any.
     fn remove_chosen(self) -> bool {
-        let Self { reader, on_disk, quiet, oldest, mut chosen, first_kept, .. } = self;
+        let Self { reader, on_disk, expired, quiet, oldest, mut chosen, first_kept, .. } = self;
         let log = &*reader.log;
         let state = &mut *log.lock();
 
@@ -229,6 +229,7 @@ impl<'a> Scan<'a> {
                 state.first = state.first.min(*position);
             }
         }
+        count_trimmed_at_start(log, state, &chosen, expired);
         state.progress.retention.forget_before(state.first);
 
         let Some(last) = chosen.entries.keys().next_back().copied() else { return false };
@@ -258,6 +259,24 @@ pub(super) fn trim(reader: &LogReader) -> Result<bool, StoreError> {
     let Some(mut scan) = Scan::plan(reader) else { return Ok(false) };
     reader.in_snapshot_once(OnMismatch::Rebuild, |snapshot| scan.choose(snapshot))?;
     Ok(scan.remove_chosen())
+}
+
+/// Counts the chosen messages that were beyond a limit when the log was opened. They may be trimmed much later, since downtime counts
+/// only once a member has confirmed the clock. Entries up to the position `expired` were chosen for their age.
+fn count_trimmed_at_start(log: &Log, state: &mut State, chosen: &Selection, expired: u64) {
+    let since_start_ms = log.running_ms().saturating_sub(timers::START_PERIOD.as_millis() as u64);
+    let least_age_ms = log.keep_ms.saturating_add(since_start_ms);
+    let expired_at_start = state.progress.retention.expired(log.time(state), least_age_ms).unwrap_or(0);
+
+    let counts = &mut state.progress.retention.trimmed_at_start;
+    for (position, (removal, _)) in chosen.entries.range(..=state.old) {
+        let is_message = matches!(removal.numbers, Some((.., true)));
+        if *position <= expired {
+            counts.by_age += u64::from(is_message && *position <= expired_at_start);
+        } else {
+            counts.by_size += u64::from(is_message && state.is_oversized);
+        }
+    }
 }
 
 fn removal(position: u64, entry: &Entry) -> Removal {

@@ -1,0 +1,62 @@
+//! The limits that `dtt keep` has saved in its log's file. The engine only stores their text. Every call blocks.
+//!
+//! They apply to all topics of the file, and are needed before any topic is joined. So they are a plain row, and no sealed record.
+
+use std::{fs, io, ops::Range, path::Path};
+
+use redb::{StorageBackend, TableHandle};
+
+use super::{
+    error::Result,
+    open_file::OpenFile,
+    schema::{Change, LIMITS, METADATA, RowChange},
+    tables::Tables,
+};
+use crate::store::formats::pages::{Commit, Source, Walk};
+
+impl Source for OpenFile {
+    fn read(&self, range: Range<u64>) -> io::Result<Option<Vec<u8>>> {
+        if range.end > self.len()? {
+            return Ok(None);
+        }
+
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        StorageBackend::read(self, range.start, &mut bytes)?;
+        Ok(Some(bytes))
+    }
+}
+
+/// Not for programs: the limits that a keeper has saved in a log. `None` if the file has none in an intact page.
+///
+/// The file is neither locked nor changed. This process must not have the log open, since on some systems, closing a second handle ends
+/// the lock.
+pub fn saved_log_limits(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    let file = OpenFile::new(fs::File::open(path)?)?;
+    let Some(commit) = Commit::read(file)? else { return Ok(None) };
+
+    let mut walk = Walk::default();
+    let metadata = commit.user_tables(&mut walk)?.into_iter().find(|(name, _)| name == METADATA.name());
+    // A damaged list of tables may lead to an older page, with lower limits.
+    let Some((_, tree)) = metadata.filter(|_| !walk.has_damage) else { return Ok(None) };
+
+    let mut limits = None;
+    commit.pages::<io::Error>(tree, |page| {
+        if page.is_intact
+            && let Some((_, text)) = page.rows.iter().find(|(key, _)| *key == LIMITS)
+        {
+            limits = Some(text.to_vec());
+        }
+        Ok(())
+    })?;
+    Ok(limits)
+}
+
+/// Bypasses the redo log, which [`saved_log_limits`] does not read.
+pub(crate) fn save(tables: &Tables, text: &[u8]) -> Result<()> {
+    if tables.get(METADATA, LIMITS)?.as_deref() == Some(text) {
+        return Ok(());
+    }
+
+    let row = RowChange::new(METADATA, LIMITS.to_vec(), Some(text.to_vec()));
+    tables.database.checkpoint(|writing| Change::Rows(vec![row]).apply(writing))
+}

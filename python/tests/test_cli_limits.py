@@ -1,0 +1,144 @@
+"""A keeper trims its log only under limits that its operator has given."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+from clocks import needs_faketime, with_clock
+from test_cli_reasons import line_with
+from test_cli_scripts import PATIENT, Shell, announced
+from test_cli_slips import keep_once
+
+import dtt
+from dtt import blocking, cli
+from dtt.cli import _limits, _offline, _options, _saved_limits
+
+ONE_WAY = "the keeper is the subject"
+HIGH = "log.keep=365d\nlog.size=1GiB\n"
+
+
+def write_log(log: Path, limits: str = "", ticket: dtt.Ticket | None = None) -> None:
+    """Without limits, the log is like one of release 9."""
+    with blocking.Node(_offline.isolated()) as node, node.join(ticket or dtt.Ticket.create(), log=log) as topic:
+        for _ in range(20):
+            topic.broadcast(b"old")
+        if limits:
+            _saved_limits.write_log(topic, _saved_limits.parse(limits))
+
+
+def in_force(folder: Path, given: str = "", other_commands_log: Path | None = None) -> str:
+    (folder / "options").write_text(given)
+    options = cli.parser().parse_args(["keep", "ticket", "--dir", str(folder), "--config", str(folder / "options")])
+    config = _options.network(options)
+
+    if other_commands_log is None:
+        config = _limits.apply(_limits.choose(folder, options, config), config)
+    else:
+        config = _limits.restore_for_log(other_commands_log, options, config)
+    return " ".join(setting.partition("=")[2] for setting in _limits.settings(config))
+
+
+def old_messages(shell: Shell, folder: Path) -> int:
+    return shell.run("log export", "--log", folder / "messages")[1].count(b'"old"')
+
+
+@pytest.mark.parametrize(("in_log", "present"), [(HIGH, "365d 1024MiB"), ("", "36500d 4095MiB")])
+def test_only_a_clear_spelling_lowers_a_saved_or_unknown_limit(tmp_path: Path, in_log: str, present: str) -> None:
+    write_log(tmp_path / "messages", in_log)
+    file = tmp_path / "limits"
+    cases = {
+        "": present,
+        "log.keep=1.095d,log.size=1.500MB": present,
+        "log.keep=1w 1.000 h,log.size=4096": present,
+        "log.keep=18m,log.size=1048575": present,
+        "log.keep=1.50d,log.size=1048576": "36h 1MiB",
+        "log.keep=1.5000d,log.size=4096B": "36h 4KiB",
+        "log.keep=default,log.size=default": "90d 256MiB",
+    }
+    for text, expected in cases.items():
+        assert in_force(tmp_path, text) == expected, text
+        file.write_text(text, encoding="utf-16")
+        assert in_force(tmp_path) == expected, text
+        file.unlink()
+
+    for unreadable in "log.keep=2y\nlog.size=1G", "log.keep=1,095d", "\0\0\0", "log.keep=1d" + 20_000 * "\n":
+        file.write_text(unreadable)
+        assert in_force(tmp_path) == present
+
+
+def test_damaged_limits_are_unknown(tmp_path: Path) -> None:
+    log = tmp_path / "messages"
+    write_log(log, HIGH)
+    log.write_bytes(log.read_bytes().replace(b"log.keep=365d", b"log.keep=165d"))
+    assert in_force(tmp_path) == "36500d 4095MiB"
+
+
+@pytest.mark.parametrize(("in_log", "size"), [(HIGH, "1024MiB"), ("", "4095MiB")])
+def test_the_defaults_of_an_empty_folder_do_not_trim_a_restored_log(
+    shell: Shell, tmp_path: Path, in_log: str, size: str
+) -> None:
+    assert "unknown" not in keep_once(shell, tmp_path, "")
+    write_log(tmp_path / "backup", in_log)
+    shutil.copy(tmp_path / "backup", tmp_path / "messages")
+
+    file = tmp_path / "limits"
+    file.write_text(file.read_text().replace("90d", "30d", 1))
+    assert in_force(tmp_path) == f"30d {size}"
+
+
+def test_limits_follow_a_moved_log_and_leave_other_logs_alone(shell: Shell, tmp_path: Path) -> None:
+    keep_once(shell, tmp_path / "keeper", HIGH)
+    moved = (tmp_path / "keeper/messages").rename(tmp_path / "moved")
+    assert in_force(tmp_path, f"log.path={moved}") == "365d 1024MiB"
+    assert in_force(tmp_path, other_commands_log=moved) == "365d 1024MiB"
+
+    write_log(tmp_path / "messages")
+    assert in_force(tmp_path, "log.keep=6m", other_commands_log=tmp_path / "messages") == "6min 256MiB"
+
+
+def test_a_backup_carries_limits_that_were_only_in_the_file(shell: Shell, tmp_path: Path) -> None:
+    write_log(tmp_path / "messages", ticket=shell.ticket)
+    (tmp_path / "limits").write_text(HIGH)
+    restored = tmp_path / "restored"
+    restored.mkdir()
+
+    assert shell.run("log backup", "--log", tmp_path / "messages", "--to", restored / "messages") == (0, b"", "")
+    assert in_force(restored) == "365d 1024MiB"
+
+
+def test_each_start_warns_until_both_limits_are_given(shell: Shell, tmp_path: Path) -> None:
+    write_log(tmp_path / "messages", ticket=shell.ticket)
+    said = keep_once(shell, tmp_path, "")
+    assert "unknown log.keep and log.size" in said and "--config" in said
+    assert in_force(tmp_path, other_commands_log=tmp_path / "messages") == "36500d 4095MiB"
+
+    said = keep_once(shell, tmp_path, "log.keep=365d")
+    assert "unknown log.size" in said and "deleted" not in said
+
+    said = keep_once(shell, tmp_path, "log.size=2KiB")
+    assert "unknown" not in said
+    assert f"has deleted {20 - old_messages(shell, tmp_path)} messages under log.size=2KiB" in said
+
+
+@needs_faketime
+def test_a_start_counts_the_messages_that_expire_when_a_member_comes(shell: Shell, tmp_path: Path) -> None:
+    ticket = shell.ticket_file
+    shell.ticket_file = tmp_path / "invitations" / ticket.name
+    (tmp_path / "limits").write_text(HIGH)
+    shell.prefix = with_clock(FAKETIME="-100d")
+    keeper = shell.start("keep", "--dir", tmp_path, ticket)
+    announced(keeper)
+    assert shell.run("pub", "--lines", *PATIENT, input=20 * b"old\n")[0] == 0
+    keeper.terminate()
+    keeper.wait()
+
+    (tmp_path / "limits").write_text("log.keep=99d")
+    shell.prefix = []
+    keeper = shell.start("keep", "--dir", tmp_path, ticket)
+    announced(keeper)
+    assert old_messages(shell, tmp_path) == 20
+
+    assert shell.run("pub", "-m", "new", *PATIENT)[0] == 0
+    assert "deleted 20 messages under log.keep=99d" in line_with("deleted", keeper)
