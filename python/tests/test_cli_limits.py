@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
+from typing import Any
 
 import pytest
-from clocks import needs_faketime, with_clock
+from clocks import PRELOAD, needs_faketime
+from conftest import run_program
 from test_cli_reasons import line_with
 from test_cli_scripts import PATIENT, Shell, announced
 from test_cli_slips import keep_once
@@ -124,20 +126,24 @@ def test_each_start_warns_until_both_limits_are_given(shell: Shell, tmp_path: Pa
 
 @needs_faketime
 def test_a_start_counts_the_messages_that_expire_when_a_member_comes(shell: Shell, tmp_path: Path) -> None:
-    ticket = shell.ticket_file
-    shell.ticket_file = tmp_path / "invitations" / ticket.name
-    (tmp_path / "limits").write_text(HIGH)
-    shell.prefix = with_clock(FAKETIME="-100d")
-    keeper = shell.start("keep", "--dir", tmp_path, ticket)
-    announced(keeper)
-    assert shell.run("pub", "--lines", *PATIENT, input=20 * b"old\n")[0] == 0
-    keeper.terminate()
-    keeper.wait()
+    # A log notes the time of a message only once another member has confirmed its clock.
+    program = """
+import sys, dtt, dtt.blocking
+from dtt.cli import _offline
+with dtt.blocking.Node(_offline.isolated()) as node, dtt.blocking.Node(_offline.isolated()) as other:
+    topic = node.join(dtt.Ticket(sys.argv[1]), log=sys.argv[2])
+    witness = other.join(topic.ticket(addresses=True), log=f"{sys.argv[2]}.other")
+    for _ in range(20):
+        topic.confirm(topic.broadcast(b"old"), 1, 120)
+"""
+    clock: dict[str, Any] = {**PRELOAD, "FAKETIME": "-100d"}
+    done = run_program(program, str(shell.ticket), str(tmp_path / "messages"), **clock)
+    assert done.returncode == 0, done.stderr
 
-    (tmp_path / "limits").write_text("log.keep=99d")
-    shell.prefix = []
-    keeper = shell.start("keep", "--dir", tmp_path, ticket)
+    (tmp_path / "limits").write_text("log.keep=99d,log.size=1GiB")
+    keeper = shell.start("keep", "--dir", tmp_path, shell.ticket_file)
     announced(keeper)
+    shell.ticket_file = tmp_path / "invitations" / shell.ticket_file.name
     assert old_messages(shell, tmp_path) == 20
 
     assert shell.run("pub", "-m", "new", *PATIENT)[0] == 0
