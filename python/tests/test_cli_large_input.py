@@ -49,6 +49,12 @@ def test_a_line_may_reach_the_limit(tmp_path: Path) -> None:
     assert lines == ["12345", "line 2 of the input is too long, the limit is 5 bytes", "last"]
 
 
+def test_an_endless_line_ends_the_input() -> None:
+    with open("/dev/zero", "rb") as file:
+        _, last = _input.lines(file.fileno(), 5)
+    assert str(last) == "the rest of the input, since line 1 does not end"
+
+
 def test_a_chat_refuses_a_line_before_its_end_and_sends_the_next(shell: Shell) -> None:
     topic = shell.member()
     heard = messages(topic)

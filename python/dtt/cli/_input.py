@@ -9,27 +9,35 @@ from dtt.cli import _files, _system
 
 _SIZE = 1 << 16
 
+#: A line that exceeds its limit by more characters ends the input, which is then a wrong file, and may be endless.
+_MAX_SKIPPED = 16 << 20
+
 
 def lines(file: int, limit: int) -> Iterator[str | ValueError]:
     """The lines of a text. A line of more than ``limit`` characters gives an error at once, and its rest is skipped."""
-    # None while the rest of a line is skipped.
-    line: str | None = ""
+    line = ""
+    length = 0
     number = 1
     for text in _decoded(file):
         for place, part in enumerate(text.split("\n")):
             if place > 0:
-                if line is not None:
+                if length <= limit:
                     yield line.rstrip("\r")
                 line = ""
+                length = 0
                 number += 1
 
-            if line is not None:
+            is_reported = length > limit
+            length += len(part)
+            if length <= limit:
                 line += part
-                if len(line) > limit:
-                    line = None
-                    yield ValueError(f"line {number} of the input is too long, the limit is {limit} bytes")
+            elif not is_reported:
+                yield ValueError(f"line {number} of the input is too long, the limit is {limit} bytes")
+            elif length > limit + _MAX_SKIPPED:
+                yield ValueError(f"the rest of the input, since line {number} does not end")
+                return
 
-    if line is not None:
+    if length <= limit:
         yield line.rstrip("\r")
 
 
