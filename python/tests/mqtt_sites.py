@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import getpass
+import json
 import os
 import socket
 import subprocess
@@ -111,6 +112,7 @@ class Site:
         # With a lasting port, a restarted bridge finds the others without waiting for the DHT.
         self._udp_port = free_port()
         self.flags = list(flags)
+        self.environment = dict(os.environ)
         self.port = sites.reserve_port()
         self.url = f"mqtt://127.0.0.1:{self.port}"
         self.folder = sites.folder / name
@@ -127,16 +129,34 @@ class Site:
         self.broker = self._sites.spawn(f"{self._name}-broker", *self._prefix, "mosquitto", "-c", self._config)
         self.broker.wait_for(" running")
 
+    def restart_broker(self, config: str) -> None:
+        """The lines are added to the configuration for this one run of the broker."""
+        original = self._config.read_text()
+        self.broker.stop()
+        self._config.write_text(f"{original}{config}\n")
+        self.start_broker()
+        self._config.write_text(original)
+
+    def empty_broker(self) -> None:
+        self.broker.kill()
+        self.database.unlink(missing_ok=True)
+        self.start_broker()
+
     def launch(self, prelude: str = "", options: str = "") -> Process:
         """Starts the bridge, after the Python code of ``prelude``."""
         program = [sys.executable, "-c", f"{prelude}\nfrom dtt import cli\nraise SystemExit(cli.main())"]
         arguments = ["mqtt", "--ticket-file", self._sites.ticket, "--dir", self.folder, "--broker", self.url]
         command = [*self._prefix, *program, *arguments, *self._sites.network, "--port", self._udp_port, *self.flags]
-        self.bridge = self._sites.spawn(f"{self._name}-bridge", *command, env=os.environ | {"DTT_CONFIG": options})
+        self.bridge = self._sites.spawn(
+            f"{self._name}-bridge", *command, env=self.environment | {"DTT_CONFIG": options}
+        )
         return self.bridge
 
     def status(self) -> subprocess.CompletedProcess[str]:
         return run_dtt("status", "--dir", self.folder)
+
+    def counts(self, direction: str) -> dict[str, int]:
+        return dict(json.loads(run_dtt("status", "--json", "--dir", self.folder).stdout)["bridge"][direction])
 
     def stored(self) -> str:
         """The messages in the bridge's log."""
@@ -175,7 +195,7 @@ class Site:
         return listener
 
     def retained(self) -> dict[str, str]:
-        """Without the state of the link."""
+        """Without the states of the link and the sites."""
         listener = self.listen(format="%r %t %p")
         listener.kill()
         return _retained(listener)
@@ -194,7 +214,7 @@ class Site:
 
 def _retained(listener: Process) -> dict[str, str]:
     rows = (line.split(" ", 2) for line in listener.lines())
-    last = {name: payload for flag, name, payload in rows if flag == "1" and name != "dtt/link"}
+    last = {name: payload for flag, name, payload in rows if flag == "1" and not name.startswith("dtt/")}
     return {name: payload for name, payload in last.items() if payload}
 
 
@@ -203,13 +223,34 @@ def start(*sites: Site) -> None:
         site.launch().wait_for("connected to")
 
 
+def content(name: str, payload: bytes = b"x", **fields: object) -> bytes:
+    return json.dumps({"mqtt": 1, "topic": name, **fields}, separators=(",", ":")).encode() + b"\n" + payload
+
+
+def wait_for_repairs(member: blocking.Topic, site: Site) -> None:
+    """Returns when the site has made the repairs that were due. Only a repair delivers a value without a message."""
+    listener = site.listen()
+    member.set("~probe", content("~probe", retain=True))
+    listener.wait_for("~probe x")
+    member.set("~probe", content("~probe", b"", retain=True))
+    eventually(lambda: "~probe " in listener.lines(), "the next round of repairs ends")
+    listener.kill()
+
+
+def wait_for_state(listener: Process, name: str, state: str) -> None:
+    def is_latest() -> bool:
+        return [line for line in listener.lines() if line.startswith(f"{name} ")][-1:] == [f"{name} {state}"]
+
+    eventually(is_latest, f"{name} is {state}")
+
+
 def run_dtt(*arguments: object) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "dtt", *map(str, arguments)]
     return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
 
 def heard(listener: Process) -> list[str]:
-    return [line for line in listener.lines() if not line.startswith((FENCE, "dtt/link"))]
+    return [line for line in listener.lines() if not line.startswith((FENCE, "dtt/"))]
 
 
 def assert_all_arrive(listener: Process, name: str, count: int, repeats: int = 0) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import signal
@@ -11,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, eventually
-from mqtt_sites import Site, Sites, assert_all_arrive, heard, run_dtt, start
+from mqtt_sites import Site, Sites, assert_all_arrive, heard, run_dtt, start, wait_for_state
 
 pytestmark = pytest.mark.mqtt
 
@@ -97,7 +96,8 @@ def test_an_absent_broker_is_reported_and_gets_its_messages_later(sites: Sites) 
     assert home.status().returncode == 0
 
     home.bridge.stop()
-    eventually(lambda: at_home.lines()[-1] == at_cabin.lines()[-1] == "dtt/link offline", "the link is down")
+    wait_for_state(at_home, "dtt/link", "offline")
+    wait_for_state(at_cabin, "dtt/link", "offline")
 
 
 def test_a_backlog_beyond_the_memory_stays_in_the_broker(sites: Sites) -> None:
@@ -287,7 +287,8 @@ def test_three_sites_with_overlapping_filters(sites: Sites) -> None:
         listener.wait_for("all/end")
         names = ["all/a", "all/b", "all/c", "all/end", *further[label]]
         assert sorted(heard(listener)) == [f"{name} x" for name in names]
-    assert sorted(member.values(timeout=PATIENCE)) == ["all/a", "all/b", "all/c", "all/end", "some/a", "some/b"]
+    keys = [key for key in member.values(timeout=PATIENCE) if not key.startswith("$dtt/progress/")]
+    assert sorted(keys) == ["all/a", "all/b", "all/c", "all/end", "some/a", "some/b"]
 
 
 def test_changed_filters_apply_to_what_the_broker_has_queued(sites: Sites) -> None:
@@ -396,34 +397,3 @@ def test_the_program_of_the_specification(sites: Sites) -> None:
     [program] = re.findall(r"^```python\n(.*?)^```", (DOCS / "reference/mqtt.md").read_text(), re.MULTILINE | re.DOTALL)
     exec(program, {"topic": sites.member()})
     home.wait_until_retained({"cabin/temp": "4.5"})
-
-
-def test_the_guide(sites: Sites) -> None:
-    """Each machine is a folder, and has its broker at another port."""
-    text = (DOCS / "guides/mqtt.md").read_text()
-    blocks = re.findall(r"^```\w+\n# (.+?)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    assert 2 * len(blocks) == text.count("```")
-
-    config = dict(blocks)["/etc/mosquitto/conf.d/dtt.conf"]
-    machines = {name: sites.add(name, config=config) for name in ("cabin", "home")}
-    functions = f'dtt() {{ exec "{sys.executable}" -m dtt "$@"; }}; scp() {{ cp "$1" "../${{2%:}}"; }}'
-    environment = os.environ | {"DTT_BOOTSTRAP": sites.network[1], "DTT_CONFIG": "lan=false"}
-    for site in machines.values():
-        site.folder.mkdir()
-
-    for place, content in blocks:
-        if content == config:
-            continue
-
-        site = machines[place]
-        content = content.replace("mqtt://localhost", site.url).replace("-h localhost", f"-h 127.0.0.1 -p {site.port}")
-        for line in content.splitlines():
-            assert str(site.port) in line or not re.search("mosquitto_|--broker", line), "it would use another broker"
-            process = sites.spawn(place, "sh", "-ec", f"{functions}; {line}", cwd=site.folder, env=environment)
-            if line.startswith("dtt mqtt"):
-                process.wait_for("connected to")
-                continue
-
-            assert process.wait() == 0, line
-            if "# prints: " in line:
-                assert process.lines() == [line.partition("# prints: ")[2]]

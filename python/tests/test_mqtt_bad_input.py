@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import json
 import socket
 import subprocess
 
 import pytest
 from conftest import PATIENCE
-from mqtt_sites import Sites, heard, start
+from mqtt_sites import Sites, content, heard, start
 
 pytestmark = pytest.mark.mqtt
-
-
-def content(name: str, payload: bytes = b"x", **fields: object) -> bytes:
-    return json.dumps({"mqtt": 1, "topic": name, **fields}, separators=(",", ":")).encode() + b"\n" + payload
 
 
 def test_no_message_of_the_topic_stops_the_bridge(sites: Sites) -> None:
@@ -87,11 +82,9 @@ def test_a_retained_message_beyond_the_table_is_delivered_and_not_undone(sites: 
         cabin.retain(name, "old")
         cabin.retain(name, payload)
     home.wait_until_retained(tracked | untracked)
-    assert cabin.bridge.count("a retained message will not be repaired: 'over'")
 
-    home.broker.kill()
-    home.start_broker()
-    home.wait_until_retained(tracked)
+    home.empty_broker()
+    home.wait_until_retained(tracked | untracked)
     assert cabin.retained() == tracked | untracked
 
 
@@ -133,6 +126,39 @@ def test_tls_passwords_and_an_access_list(sites: Sites) -> None:
     at_home.wait_for("open/x")
     home.bridge.wait_for("the broker refuses a message: 'closed/x': Not authorized")
     home.drain("open/drain")
+
+    # The access list does not allow the sites' states.
+    home.bridge.wait_for("refuses a topic of the bridge itself: 'dtt/sites/")
+    at_home.wait_for("dtt/link online")
+    assert home.status().returncode == 0
+
+
+def test_a_client_certificate(sites: Sites) -> None:
+    folder = sites.folder
+    for owner in ("broker", "bridge"):
+        request = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={owner}"
+        request += f" -keyout {owner}.key -out {owner}.crt -addext subjectAltName=IP:127.0.0.1"
+        subprocess.run(request.split(), cwd=folder, check=True)
+    subprocess.run(
+        "openssl pkey -in bridge.key -aes128 -passout pass:sesame -out locked.key".split(), cwd=folder, check=True
+    )
+
+    port = sites.reserve_port()
+    config = f"listener {port} 127.0.0.1\nrequire_certificate true\nuse_identity_as_username true\n"
+    config += f"certfile {folder}/broker.crt\nkeyfile {folder}/broker.key\ncafile {folder}/bridge.crt"
+    home = sites.add("home", "--out", "#", "--ca-file", folder / "broker.crt", config=config)
+    home.url = f"mqtts://127.0.0.1:{port}"
+    home.launch().wait_for("--cert-file")
+    home.bridge.stop()
+
+    home.flags += ["--cert-file", folder / "bridge.crt", "--cert-key-file", folder / "locked.key"]
+    assert home.launch().wait() == 2
+    assert home.bridge.count("the key has a passphrase")
+
+    home.flags[-1] = folder / "bridge.key"
+    start(home)
+    home.publish("large", "x" * 200_000)
+    home.drain()
 
 
 @pytest.mark.parametrize(

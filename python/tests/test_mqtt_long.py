@@ -136,6 +136,16 @@ def test_5000_retained_topics(sites: Sites) -> None:
     wait_until_filled(cabin)
 
 
+def test_more_retained_messages_than_the_queue_of_mosquitto_holds(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "z/#", config="max_queued_messages 10")
+    # The socket's buffers have to overflow first.
+    publish.multiple([(f"z/{number}", bytes(50_000), 1, True) for number in range(1000)], "127.0.0.1", cabin.port)
+    imports = "import time\nfrom dtt.cli._mqtt.mirror import Mirror"
+    slow_reader = "Mirror._note = lambda *given, call=Mirror._note: time.sleep(0.02) or call(*given)"
+    cabin.launch(f"{imports}\n{slow_reader}").wait_for("max_queued_messages")
+    assert cabin.status().returncode == 7
+
+
 @pytest.mark.parametrize("ending", ["recovers", "is killed"])
 def test_a_full_disk(sites: Sites, ending: str) -> None:
     machine = Namespace(sites, "mount")

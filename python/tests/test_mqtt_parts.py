@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import os
 import random
@@ -10,10 +11,12 @@ import time
 from typing import Any
 
 import pytest
+from paho.mqtt import properties as paho_properties
+from paho.mqtt.packettypes import PacketTypes
 
 import dtt
 from dtt import cli
-from dtt.cli._mqtt import message, names, settings, throttle
+from dtt.cli._mqtt import message, names, packets, progress, settings, throttle
 
 HEADER = {
     "mqtt": 1,
@@ -79,7 +82,7 @@ def test_fuzzed_content_is_refused_or_survives_a_round_trip() -> None:
 @pytest.mark.parametrize(
     ("filter", "selected", "others"),
     [
-        ("#", ["a", "/", "a/$b"], ["$SYS/a", "dtt/link"]),
+        ("#", ["a", "/", "a/$b"], ["$SYS/a", "dtt/link", "dtt/sites/a"]),
         ("a/#", ["a", "a/", "a/b/c"], ["ab", "A/b", "/a"]),
         ("+/b", ["a/b", "/b"], ["b", "a/b/", "$a/b"]),
         ("a/+/#", ["a/b", "a//c"], ["a"]),
@@ -114,6 +117,13 @@ def test_addresses(url: str, address: tuple[str, int]) -> None:
         *((f"--in=# --broker={url}", "PORT 1 to 65535") for url in ("a", "ws://a", "mqtt://a:0", "mqtt://a:65536")),
         ("--in=# --broker=mqtt://me:sesame@a", "not in the URL"),
         ("--in=# --password-file=file", "--username is needed"),
+        ("--in=# --no-refill=a#", "--no-refill 'a#'"),
+        *((f"--in=# --prefix={prefix}", "--prefix .* is empty or has a wildcard") for prefix in ("", "/", "a/#", "+")),
+        *((f"--in=# --prefix={prefix}", "--prefix .* reserved") for prefix in ("$a", "dtt/sites")),
+        ("--in=# --cert-file=file", "must begin with mqtts://"),
+        ("--in=# --cert-key-file=file", "--cert-file is needed"),
+        ("--in=# --broker=mqtts://a --cert-file=absent", "--cert-file absent: No such file"),
+        (f"--in=# --broker=mqtts://a --cert-file={os.devnull}", "a PEM certificate and its key"),
         ("--in=# --ca-file=file", "must begin with mqtts://"),
         (f"--in=# --broker=mqtts://a --ca-file={os.devnull}", "no PEM certificates"),
     ],
@@ -122,6 +132,79 @@ def test_wrong_options(flags: str, error: str) -> None:
     with pytest.raises(dtt.InvalidArgumentError, match=error) as raised:
         read(*flags.split())
     assert "sesame" not in str(raised.value)
+
+
+@pytest.mark.parametrize("text", ["cabin", "cabin/"])
+def test_a_prefix_is_whole_levels(text: str) -> None:
+    prefix = read("--in=#", "--prefix", text).prefix
+    assert [prefix.name(key) for key in ("cabin/a", "cabin/", "cabin", "cabinet/a")] == ["a", None, None, None]
+    assert len(prefix.leaving(message.Message("x" * 65_529, b"")).name) == 65_535
+    with pytest.raises(ValueError, match="--prefix has 65536 bytes, at most 65535"):
+        prefix.leaving(message.Message("x" * 65_530, b""))
+
+
+@pytest.mark.parametrize(
+    ("nick", "level"), [("Hütte", "Hütte"), ("mqtt", "id"), ("", "id"), ("a#", "id"), ("a\n", "id")]
+)
+def test_the_name_of_a_site(nick: str, level: str) -> None:
+    assert names.of_site(nick, "id") == f"dtt/sites/{level}"
+
+
+def publish_body(text: str) -> bytes:
+    """A PUBLISH packet without its fixed header, with properties that paho has encoded."""
+    untyped: Any = paho_properties
+    properties = untyped.Properties(PacketTypes.PUBLISH)
+    properties.PayloadFormatIndicator = 1
+    properties.MessageExpiryInterval = 60
+    properties.ContentType = text
+    properties.ResponseTopic = "b"
+    properties.CorrelationData = b"\0\xff"
+    properties.UserProperty = [("k", "v")]
+    return b"\0\x01a\x01\x02" + bytes(properties.pack()) + b"payload"
+
+
+@pytest.mark.parametrize("size", [0, 101, 102, 16_357, 16_358, 65_535])
+def test_packets_agree_with_paho(size: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "time", lambda: 1000)
+    body = publish_body("x" * size)
+    publication = packets.decode_publish(0x33, body)
+    header = HEADER | {"topic": "a", "qos": 1, "expires_at": 1060, "content_type": "x" * size}
+    assert publication.message == message.decode(json.dumps(header).encode() + b"\npayload")
+    assert publication.packet_id == 258
+
+    untyped: Any = paho_properties
+    length = untyped.VariableByteIntegers.encode(len(body))
+    assert packets.encode_publish(publication.message, 258, is_marked=False) == b"\x33" + length + body
+
+
+def test_fuzzed_packets_and_records_are_decoded_or_refused() -> None:
+    chance = random.Random(1)
+    body = publish_body("text")
+    record = b'{"serial":1,"authors":{"a":[1.5,2,3]}}'
+    accepted = set()
+
+    def damaged(original: bytes, alphabet: bytes) -> bytes:
+        place = chance.randrange(len(original))
+        inserted = bytes(chance.choices(alphabet, k=chance.randrange(4)))
+        return original[:place] + inserted + original[place + chance.randrange(8) :]
+
+    for _ in range(200 * int(os.environ.get("DTT_CYCLES", "20"))):
+        with contextlib.suppress(ValueError):
+            packets.decode_puback(chance.randbytes(chance.randrange(5)))
+            accepted.add("PUBACK")
+        with contextlib.suppress(ValueError):
+            progress.decode_record(b'{"mqtt":1,"topic":"a"}\n' + damaged(record, b'[]{}",:9e'))
+            accepted.add("record")
+
+        try:
+            decoded = packets.decode_publish(0x33, damaged(body, bytes(range(256)))).message
+        except ValueError:
+            continue
+        accepted.add("PUBLISH")
+        again = packets.decode_publish(0x33, packets.encode_publish(decoded, 1, is_marked=True)[2:])
+        assert again.mark == again.message.fingerprint == decoded.fingerprint
+
+    assert accepted == {"PUBACK", "PUBLISH", "record"}
 
 
 def test_a_flood_of_warnings_is_counted(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

@@ -252,6 +252,18 @@ refuses the bridge."""
     for flag, help in directions.items():
         parser.add_argument(flag, metavar="FILTER", action="append", default=[], help=help)
 
+    parser.add_argument(
+        "--prefix",
+        metavar="PREFIX",
+        help="add PREFIX/ to the topics that leave; only topics with it enter, and lose it",
+    )
+    parser.add_argument(
+        "--no-refill",
+        metavar="FILTER",
+        action="append",
+        default=[],
+        help="retained topics not to write back after the broker has lost them",
+    )
     parser.add_argument("--username", metavar="NAME", help="the bridge's user at the broker")
     _options.add_password(parser)
     parser.add_argument(
@@ -261,10 +273,16 @@ refuses the bridge."""
         help="certificates to trust for mqtts:// (default: the system's)",
     )
     parser.add_argument(
+        "--cert-file", metavar="FILE", type=_options.file, help="the bridge's client certificate for mqtts://"
+    )
+    parser.add_argument(
+        "--cert-key-file", metavar="FILE", type=_options.file, help="that certificate's key (default: in --cert-file)"
+    )
+    parser.add_argument(
         "--max-age",
         metavar="SECONDS",
         type=_options.expiry,
-        help="drop arriving messages that are older, unless they are retained (default: no limit)",
+        help="drop arriving messages that are older, except a topic's latest retained one (default: no limit)",
     )
     _add_keeper(parser, "mqtt")
     parser.set_defaults(run=_runs("mqtt.command"), hint="; each filter needs its own --in, --out or --both")

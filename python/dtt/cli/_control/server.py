@@ -13,7 +13,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from multiprocessing.connection import Listener
 from pathlib import Path
 from typing import Any
@@ -43,6 +43,8 @@ class Holder:
         """A holder that is not lasting ends by itself soon. What it cannot share waits for that, and does not fail."""
         self.node: BaseNode | None = None
         self.topics: Sequence[Served] = ()
+        #: Gives the fields that the command adds to the answer for ``dtt status``.
+        self.further_status: Callable[[], dict[str, object]] = dict
         self._command, self._is_lasting = command, is_lasting
         self._name = f"process {os.getpid()} (dtt {command})"
         self._secret = secrets.token_hex(32)
@@ -187,7 +189,7 @@ class Holder:
             case ["status"]:
                 node = self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
                 topics = [dataclasses.asdict(_health.check(served, node)) for served in self.topics]
-                return {"id": node.id, "topics": topics}
+                return {"id": node.id, "topics": topics, **self.further_status()}
             case ["copy"] if subject.kind == "log":
                 self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
                 self._copy_log(session, subject)

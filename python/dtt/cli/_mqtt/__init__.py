@@ -1,5 +1,7 @@
 """``dtt mqtt``, which docs/reference/mqtt.md specifies.
 
-``command`` runs a keeper and some threads: ``broker`` stays connected, ``outbound`` copies the broker's messages to the
-topic, ``inbound`` copies the topic's to the broker, and ``retained`` repairs retained messages. Only ``connection`` uses paho.
+``command`` runs a keeper and some threads. ``broker`` keeps a ``link`` to the broker open, ``outbound`` copies the
+broker's messages to the topic, and ``inbound`` copies the topic's to the broker. ``retained`` repairs the differences
+between the broker's retained messages (``mirror``) and the topic's (``table``). ``presence`` publishes which sites are
+online, and ``progress`` notices a restored folder. Only ``client`` and ``connection`` use paho.
 """

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
-import math
 import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from dtt.cli import Failed
 from dtt.cli._mqtt import names
-from dtt.cli._mqtt.connection import Arrival, Connection, Disconnected, Oversized
-from dtt.cli._mqtt.message import Message
+from dtt.cli._mqtt.connection import Disconnected, OnPacket, Oversized
+from dtt.cli._mqtt.link import Link, connect
+from dtt.cli._mqtt.message import Message, availability
 from dtt.cli._mqtt.mirror import Mirror
 from dtt.cli._mqtt.site import Site
 
@@ -23,23 +23,11 @@ MAX_BACKOFF = 3
 #: A message counts as refused when so many connections in a row have ended while only it was unacknowledged.
 MAX_DISCONNECTS = 3
 
-ONLINE = Message(names.LINK, b"online", retain=True)
-OFFLINE = Message(names.LINK, b"offline", retain=True)
+#: In seconds: when a message of QoS 0 that has not come back counts as refused, and when a failed fetch is repeated.
+ECHO_TIME = 5
+REFETCH_INTERVAL = 60
 
-
-@dataclass(frozen=True)
-class Link:
-    """Two connections that begin and end together."""
-
-    session: Connection
-    """It carries the messages in both directions."""
-    observer: Connection
-    """It fills the mirror. Unlike the session, it also gets the bridge's own messages, in the broker's order."""
-    mirror: Mirror
-
-    def check(self) -> None:
-        self.session.check()
-        self.observer.check()
+_INCOMPLETE = "the broker does not deliver all its retained messages; raise mosquitto's max_queued_messages"
 
 
 @dataclass
@@ -47,15 +35,17 @@ class Pending:
     """A message on its way to the broker."""
 
     message: Message
-    stale_at: float = math.inf
-    """The Unix time at which it exceeds ``--max-age``."""
+    objection: Callable[[Mirror], str | None] | None = None
+    """Gives a reason to drop the message. It is asked right before each attempt, which may follow a long outage."""
+    is_marked: bool = True
     disconnects: int = 0
 
 
 class Broker:
-    def __init__(self, site: Site, on_arrival: Callable[[Arrival], None]) -> None:
+    def __init__(self, site: Site, on_packet: OnPacket) -> None:
         self._site = site
-        self._on_arrival = on_arrival
+        self._on_packet = on_packet
+        self._link_state = availability(names.LINK, False)
         self._link: Link | None = None
         self._closing = threading.Event()
         self._backoff = POLL_INTERVAL
@@ -64,6 +54,8 @@ class Broker:
         #: Held while messages are published.
         self.lock = threading.RLock()
         self.problem: str | None = not_connected(site.settings.url)
+        #: Whether the last attempt to connect has succeeded.
+        self.is_connected = False
 
     def run(self) -> None:
         while True:
@@ -71,6 +63,13 @@ class Broker:
                 self._serve()
             except Disconnected as error:
                 self.problem = f"the broker {self._site.settings.url} cannot be reached: {error}"
+                self.is_connected = False
+            except Failed as error:
+                # Settings that have worked are not at fault. A broker may start before the service that checks its logins.
+                if self._link is None:
+                    raise
+                self.problem = str(error)
+                self.is_connected = False
 
             self._site.sleep(self._backoff)
             self._backoff = min(2 * self._backoff, MAX_BACKOFF)
@@ -89,104 +88,141 @@ class Broker:
         queue = deque(messages)
         with self.lock:
             while queue:
-                self._publish_window(self.link().session, queue)
+                self._publish_window(self.link(), queue)
 
-    def restore(self, messages: Iterable[Message]) -> None:
+    def restore(self, messages: Iterable[Message], is_marked: bool = True) -> None:
         """Publishes retained state. Each new connection needs that, so a message that ends connections is left out."""
-        self.publish(Pending(message) for message in messages if message.fingerprint not in self._disconnecting)
+        harmless = (message for message in messages if message.fingerprint not in self._disconnecting)
+        self.publish(Pending(message, is_marked=is_marked) for message in harmless)
 
     def report_link(self) -> None:
         """Keeps the retained message of ``dtt/link`` true. The will does that when the bridge is gone."""
-        reported = None
         while True:
-            link = self.link()
-            message = ONLINE if self._site.topic.is_joined else OFFLINE
-            if reported != (link, message):
+            self.link()
+            message = availability(names.LINK, self._site.topic.is_joined)
+            if message != self._link_state:
                 self.restore([message])
-                reported = (link, message)
+                self._link_state = message
             self._site.sleep(POLL_INTERVAL)
 
     def _serve(self) -> None:
-        settings = self._site.settings
-        client_id = f"dtt-{self._site.node.id.short()}"
-        mirror = Mirror(settings.outbound)
-        session = Connection(settings, client_id, self._on_arrival)
-        observer = Connection(settings, f"{client_id}-watch", mirror.note)
-
-        with contextlib.closing(session), contextlib.closing(observer):
-            session.resume_session(will=OFFLINE)
-            self._subscribe(session)
-
-            observer.start_clean()
-            for filter in settings.filters:
-                observer.observe(filter)
-
-            self._link = Link(session, observer, mirror)
+        self._link_state = availability(names.LINK, self._site.topic.is_joined)
+        with connect(self._site, self._on_packet, self._link_state) as link:
+            self._link = link
             self._backoff = POLL_INTERVAL
-            self.problem = None
+            self.problem = None if link.mirror.is_complete else _INCOMPLETE
+            self.is_connected = True
+            refetch_at = time.monotonic() + REFETCH_INTERVAL
 
             try:
                 while not self._closing.wait(POLL_INTERVAL):
-                    self._link.check()
+                    link.check()
+                    self._report_silent_refusals(link)
+                    if not link.mirror.is_complete and time.monotonic() >= refetch_at:
+                        self._restart(link)
             except Disconnected as error:
                 # It is a problem only if the next attempt fails.
                 self._site.warnings.add("reconnecting to the broker", str(error))
 
-    def _subscribe(self, session: Connection) -> None:
-        state = self._site.state
-        for filter, identifier in state.subscriptions.items():
-            session.subscribe(filter, identifier)
+    def _restart(self, link: Link) -> None:
+        """Ends the link, unless messages are on their way to the broker, which would be repeated."""
+        if self.lock.acquire(timeout=POLL_INTERVAL):
+            try:
+                for connection in (link.observer, link.session):
+                    connection.restart("its retained messages are fetched again")
+            finally:
+                self.lock.release()
 
-        for filter in state.obsolete:
-            session.unsubscribe(filter)
-        state.forget_obsolete()
+    def _report_silent_refusals(self, link: Link) -> None:
+        before = time.monotonic() - ECHO_TIME
+        if not link.mirror.has_overdue(before):
+            return
 
-    def _publish_window(self, session: Connection, queue: deque[Pending]) -> None:
+        # A slow broker is not one that refuses.
+        link.session.round_trip()
+        link.observer.round_trip()
+        for name, count in link.mirror.take_overdue(before).items():
+            self._site.counts.add("in", "forwarded", -count)
+            self._note_refusal(name, "it was not passed on (mosquitto's acl_file or message_size_limit)", count)
+
+    def _publish_window(self, link: Link, queue: deque[Pending]) -> None:
         """Takes messages from the queue, and puts back those that a disconnect leaves in doubt."""
+        session = link.session
         # After a disconnect they go one by one, which shows whether one of them is its cause.
         window = 1 if queue[0].disconnects else session.window
         in_flight: deque[tuple[int, Pending]] = deque()
+        encoded: list[bytes] = []
         try:
+            # An objection to a retained message needs the latest local edits.
+            if any(pending.objection and pending.message.retain for pending in queue):
+                link.observer.round_trip()
+
             while queue and len(in_flight) < window:
-                if (packet_id := self._send(session, queue[0])) is not None:
+                if (prepared := self._prepare(link, queue[0])) is not None:
+                    packet_id, packet = prepared
                     in_flight.append((packet_id, queue[0]))
+                    encoded.append(packet)
                 queue.popleft()
 
-            # QoS 0 has no acknowledgment.
-            if any(pending.message.qos == 0 for _, pending in in_flight):
+            unacknowledged = [pending.message.name for _, pending in in_flight if pending.message.qos == 0]
+            for name in unacknowledged:
+                link.mirror.expect(name)
+            session.write(encoded)
+            if unacknowledged:
                 session.round_trip()
 
             while in_flight:
-                packet_id, pending = in_flight[0]
-                if (reason := session.answer(packet_id)).is_failure:
-                    self._warn_of_refusal(pending.message, reason)
+                self._conclude(link, *in_flight[0])
                 in_flight.popleft()
         except Disconnected as error:
-            for _, pending in reversed(in_flight):
-                pending.disconnects += 1
-                if pending.disconnects > MAX_DISCONNECTS:
-                    self._disconnecting.add(pending.message.fingerprint)
-                    self._warn_of_refusal(pending.message, f"the connection ends each time ({error})")
-                else:
+            for packet_id, pending in reversed(in_flight):
+                if session.is_answered(packet_id):
+                    self._conclude(link, packet_id, pending)
+                elif self._may_retry(pending, error):
                     queue.appendleft(pending)
 
-    def _send(self, session: Connection, pending: Pending) -> int | None:
+    def _prepare(self, link: Link, pending: Pending) -> tuple[int, bytes] | None:
         message = pending.message
         if message.is_expired():
-            self._site.warnings.add("an expired message is dropped", names.shown(message.name))
+            self._site.drop("in", "an expired message is dropped", names.shown(message.name))
             return None
-        if pending.stale_at < time.time():
-            self._site.warnings.add("a message older than --max-age is dropped", names.shown(message.name))
+        if pending.objection is not None and (objection := pending.objection(link.mirror)) is not None:
+            self._site.drop("in", objection, names.shown(message.name))
             return None
 
         try:
-            return session.publish(message)
+            return link.session.encode(message, pending.is_marked)
         except Oversized as error:
-            self._warn_of_refusal(message, error)
+            self._note_refusal(message.name, error)
             return None
 
-    def _warn_of_refusal(self, message: Message, reason: object) -> None:
-        self._site.warnings.add("the broker refuses a message", f"{names.shown(message.name)}: {reason}")
+    def _conclude(self, link: Link, packet_id: int, pending: Pending) -> None:
+        message = pending.message
+        if message.qos and (refusal := link.session.refusal(packet_id)) is not None:
+            self._note_refusal(message.name, refusal)
+        elif not names.is_reserved(message.name):
+            self._site.counts.add("in", "forwarded")
+
+    def _may_retry(self, pending: Pending, error: Disconnected) -> bool:
+        message = pending.message
+        if not message.may_repeat:
+            self._site.drop("in", "a message of QoS 0 may be lost with its connection", names.shown(message.name))
+            return False
+
+        pending.disconnects += 1
+        if pending.disconnects > MAX_DISCONNECTS:
+            self._disconnecting.add(message.fingerprint)
+            self._note_refusal(message.name, f"the connection ends each time ({error})")
+            return False
+        return True
+
+    def _note_refusal(self, name: str, reason: object, count: int = 1) -> None:
+        detail = f"{names.shown(name)}: {reason}"
+        if names.is_reserved(name):
+            self._site.warnings.add(names.STATE_REFUSED, detail)
+        else:
+            self._site.counts.add("in", "refused", count)
+            self._site.warnings.add("the broker refuses a message", detail, count)
 
 
 def not_connected(url: str) -> str:

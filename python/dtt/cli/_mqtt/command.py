@@ -12,13 +12,15 @@ from pathlib import Path
 
 import dtt
 from dtt.cli import REFUSED, Failed, _health, _job, _keep, _limits, _options, _signals
-from dtt.cli._mqtt import settings
+from dtt.cli._mqtt import presence, settings
 from dtt.cli._mqtt.broker import POLL_INTERVAL, Broker, not_connected
 from dtt.cli._mqtt.inbound import Inbound
 from dtt.cli._mqtt.outbound import Outbound
+from dtt.cli._mqtt.progress import Progress
 from dtt.cli._mqtt.retained import Reconciler
 from dtt.cli._mqtt.site import Site, Stopped
 from dtt.cli._mqtt.state import State
+from dtt.cli._mqtt.table import Table
 from dtt.cli._mqtt.throttle import Warnings
 
 
@@ -42,23 +44,27 @@ def run(options: argparse.Namespace) -> int:
         [topic] = keeper.topics().values()
         stack.enter_context(_job.reporting_removal(topic))
         stack.callback(warnings.flush, interval=0)
-        state = State(keeper.folder / "mqtt-state", str(topic.id)[:16], given.outbound, warnings)
+        state = State(keeper.folder / "mqtt-state", str(topic.id)[:16], given.outbound, given.prefix, warnings)
         stack.callback(state.close)
 
         _options.tell(f"bridging as {keeper.node.id}, with {' and '.join(_limits.settings(keeper.node.config))}")
-        broker = stack.enter_context(_bridging(Site(keeper.node, topic, given, state, warnings), failures.put))
+        site = Site(keeper.node, topic, given, state, warnings, Table(topic, given.prefix, state, warnings))
+        keeper.holder.further_status = site.status
+        broker = stack.enter_context(_bridging(site, failures.put))
 
         while True:
             is_starting = keeper.problem == not_connected(given.url)
             with contextlib.suppress(queue.Empty):
                 raise failures.get(timeout=POLL_INTERVAL if is_starting else _keep.POLL_INTERVAL)
 
-            earlier = keeper.problem
+            earlier = keeper.status
+            keeper.status = presence.ONLINE if broker.is_connected else presence.OFFLINE
             keeper.problem = broker.problem
             keeper.update(tickets)
-            if earlier is not None and keeper.problem is None:
+            if keeper.status == presence.ONLINE and earlier != presence.ONLINE:
                 _options.tell(f"connected to {given.url}")
 
+            state.save_notes()
             warnings.flush()
             if not is_starting and not keeper.report():
                 raise Failed(REFUSED, _health.REMOVED)
@@ -68,11 +74,14 @@ def run(options: argparse.Namespace) -> int:
 def _bridging(site: Site, on_failure: Callable[[Exception], None]) -> Generator[Broker, None, None]:
     outbound = Outbound(site)
     broker = Broker(site, outbound.put)
-    inbound = Inbound(site, broker)
+    progress = Progress(site)
+    inbound = Inbound(site, broker, progress)
     reconciler = Reconciler(site, broker, outbound, inbound)
 
     connector = _start(broker.run, on_failure)
-    workers = [_start(work, on_failure) for work in (outbound.run, inbound.run, reconciler.run, broker.report_link)]
+    sites = presence.Presence(site, broker)
+    jobs = (outbound.run, inbound.run, reconciler.run, broker.report_link, sites.run, progress.run)
+    workers = [_start(work, on_failure) for work in jobs]
     try:
         yield broker
     finally:
@@ -84,6 +93,8 @@ def _bridging(site: Site, on_failure: Callable[[Exception], None]) -> Generator[
 
         broker.stop()
         _join([connector])
+        with contextlib.suppress(dtt.DttError):
+            progress.record()
 
 
 def _start(work: Callable[[], None], on_failure: Callable[[Exception], None]) -> threading.Thread:

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import base64
 import contextlib
-import dataclasses
-import math
 import socket
 import ssl
 import threading
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from dtt.cli import REFUSED, Failed
-from dtt.cli._mqtt import names
-from dtt.cli._mqtt.message import MARK, Message, check_properties
+from dtt.cli._mqtt import names, packets
+from dtt.cli._mqtt.message import MARK, Message
 from dtt.cli._mqtt.settings import Settings
 
 try:
@@ -25,6 +21,8 @@ try:
     from paho.mqtt.packettypes import PacketTypes
     from paho.mqtt.reasoncodes import ReasonCode
     from paho.mqtt.subscribeoptions import SubscribeOptions
+
+    from dtt.cli._mqtt.client import Client
 except ImportError:
     raise Failed(1, "dtt mqtt needs paho-mqtt 2: in dtt's clone, run pip install './python[mqtt]'") from None
 
@@ -36,30 +34,21 @@ SESSION_EXPIRY = 7 * 86_400
 TIMEOUT = 30
 
 _MAX_PACKET_SIZE = 2**28 - 1
-_MAX_EXPIRY = 2**32 - 1
+
+#: No connection subscribes to this filter.
+_UNUSED_FILTER = f"{names.LINK}/ping"
+
+#: The settings of mosquitto that lead to a reason code in PUBACK.
+_SETTINGS = {0x87: "acl_file", 0x95: "message_size_limit", 0x97: "max_queued_messages"}
 
 #: The refusals that a later attempt may not get.
 _TRANSIENT = ("Unspecified error", "Server unavailable", "Server busy", "Quota exceeded", "Connection rate exceeded")
 
 #: The module has no type annotations.
 _properties: Any = paho_properties
-_unpack_strictly = _properties.Properties.unpack
 
-
-def _unpack(properties: Any, buffer: bytes) -> Any:
-    """paho disconnects over properties that brokers pass on, such as a string with U+FEFF. The broker would then send
-    that message again forever, and paho has no hook for it."""
-    try:
-        return _unpack_strictly(properties, buffer)
-    except Exception as error:
-        if properties.packetType != PacketTypes.PUBLISH:
-            raise
-        vars(properties)["defect"] = str(error)
-        length, prefix = _properties.VariableByteIntegers.decode(buffer)
-        return properties, prefix + length
-
-
-_properties.Properties.unpack = _unpack
+#: Takes the first byte and the body of a PUBLISH packet. It runs in paho's thread, and must not wait.
+OnPacket = Callable[["Connection", int, bytes], None]
 
 
 class Disconnected(Exception):
@@ -70,60 +59,31 @@ class Oversized(Exception):
     """The broker has said that it takes no packet of this size."""
 
 
-@dataclasses.dataclass(frozen=True)
-class Arrival:
-    """A message from the broker."""
-
-    message: Message
-    mark: str | None
-    """The message's fingerprint when a bridge published it. None if it comes from another client."""
-    subscriptions: list[int]
-    defect: str | None
-    """Why its properties are left out."""
-    connection: Connection
-    packet_id: int
-
-
-class _Client(paho.Client):
-    on_end: Callable[[str], None]
-
-    def loop_forever(self, timeout: float = 1.0, retry_first_connection: bool = False) -> MQTTErrorCode:
-        """The body of paho's thread, whose end by an exception no callback reports."""
-        try:
-            code = super().loop_forever(timeout, retry_first_connection)
-            self.on_end(paho.error_string(code))
-        except Exception as error:
-            code = MQTTErrorCode.MQTT_ERR_UNKNOWN
-            self.on_end(repr(error))
-        return code
-
-
 class Connection:
-    def __init__(self, settings: Settings, client_id: str, on_arrival: Callable[[Arrival], None]) -> None:
-        """``on_arrival`` runs in paho's thread, and must not wait."""
+    def __init__(self, settings: Settings, client_id: str, on_packet: OnPacket) -> None:
         self._settings = settings
-        self._on_arrival = on_arrival
+        self._on_packet = on_packet
         self._changed = threading.Condition()
-        #: By packet identifier, and that of CONNECT under 0.
-        self._answers: dict[int, ReasonCode] = {}
+        #: The reason codes by packet identifier, and that of CONNECT under 0.
+        self._answers: dict[int, list[int]] = {}
+        #: Whether the broker still had this client's session.
+        self.was_resumed = False
         self._features: object = None
         self._end: str | None = None
         self._arrivals = 0
 
-        client = _Client(
-            CallbackAPIVersion.VERSION2, client_id, protocol=paho.MQTTv5, reconnect_on_failure=False, manual_ack=True
-        )
+        client = Client(CallbackAPIVersion.VERSION2, client_id, protocol=paho.MQTTv5, reconnect_on_failure=False)
         client.on_socket_open = _disable_nagle
         client.on_connect = self._on_connect
-        client.on_message = self._on_message
-        client.on_publish = self._on_answer
+        client.on_publish_packet = self._on_publish_packet
+        client.on_puback = self._on_answer
         client.on_subscribe = client.on_unsubscribe = self._on_answers
         client.on_disconnect = self._on_disconnect
         client.on_end = self._on_end
         client.username_pw_set(settings.username, settings.password)
         if settings.tls is not None:
             client.tls_set_context(settings.tls)  # pyright: ignore[reportUnknownMemberType]
-        self._client: _Client | None = client
+        self._client: Client | None = client
 
     @property
     def is_open(self) -> bool:
@@ -140,11 +100,10 @@ class Connection:
         properties = _properties.Properties(PacketTypes.CONNECT)
         properties.SessionExpiryInterval = SESSION_EXPIRY
         properties.ReceiveMaximum = WINDOW
-        self._open_client().will_set(will.name, will.payload, will.qos, will.retain)
-        self._connect(clean_start=False, properties=properties)
+        self._connect(will, clean_start=False, properties=properties)
 
-    def start_clean(self) -> None:
-        self._connect(clean_start=True)
+    def start_clean(self, will: Message | None = None) -> None:
+        self._connect(will, clean_start=True)
 
     def subscribe(self, filter: str, identifier: int) -> None:
         """Asks for the new messages of other clients."""
@@ -154,48 +113,60 @@ class Connection:
 
         never = SubscribeOptions.RETAIN_DO_NOT_SEND
         options = SubscribeOptions(1, noLocal=True, retainAsPublished=True, retainHandling=never)
-        self._subscribe(filter, options, properties)
+        self._subscribe([filter], options, properties)
 
-    def observe(self, filter: str) -> None:
+    def observe(self, filters: Sequence[str], qos: int = 0) -> None:
         """Asks for the retained messages, and all new ones."""
-        self._subscribe(filter, SubscribeOptions(0, retainAsPublished=True), None)
+        self._subscribe(filters, SubscribeOptions(qos, retainAsPublished=True), None)
 
-    def unsubscribe(self, filter: str) -> None:
-        _, packet_id = self._open_client().unsubscribe(filter)
-        self.answer(packet_id)
+    def unsubscribe(self, filters: Sequence[str]) -> None:
+        _, packet_id = self._open_client().unsubscribe(list(filters))
+        self._answer(packet_id)
 
     def round_trip(self) -> None:
-        """Returns when all has arrived that either side has sent before. paho has no call for a ping."""
-        self.unsubscribe(names.LINK)
+        """Returns when all has arrived that either side has sent before."""
+        self._answer(self.start_round_trip())
 
-    def publish(self, message: Message) -> int:
-        """Returns the argument for :meth:`answer`."""
-        properties = _marked_properties(message)
-        rest = 2 + len(message.name.encode()) + 2 * message.qos + len(properties.pack()) + len(message.payload)
-        size = 1 + math.ceil(rest.bit_length() / 7) + rest
-        if size > (limit := self._feature("MaximumPacketSize", _MAX_PACKET_SIZE)):
-            raise Oversized(f"its packet has {size} bytes, at most {limit} are possible")
+    def start_round_trip(self) -> int | None:
+        """Returns the argument for :meth:`is_answered`. paho has no call for a ping."""
+        _, packet_id = self._open_client().unsubscribe(_UNUSED_FILTER)
+        return packet_id
 
-        return self._open_client().publish(message.name, message.payload, message.qos, message.retain, properties).mid
+    def encode(self, message: Message, is_marked: bool = True) -> tuple[int, bytes]:
+        """Returns the argument for :meth:`refusal`, and the packet for :meth:`write`."""
+        packet_id = self._open_client().new_packet_id()
+        packet = packets.encode_publish(message, packet_id, is_marked)
+        if len(packet) > (limit := self._feature("MaximumPacketSize", _MAX_PACKET_SIZE)):
+            raise Oversized(
+                f"its packet has {len(packet)} bytes, at most {limit} are possible (mosquitto's max_packet_size)"
+            )
 
-    def answer(self, packet_id: int | None) -> ReasonCode:
-        with self._changed:
-            # The answer may be behind a long backlog of messages.
-            arrivals = None
-            while arrivals != self._arrivals:
-                arrivals = self._arrivals
-                if self._changed.wait_for(lambda: packet_id in self._answers or not self.is_open, TIMEOUT):
-                    break
+        # Identifiers are reused, and a broker may have answered an earlier packet twice.
+        self.forget(packet_id)
+        return packet_id, packet
 
-            if packet_id is not None and packet_id in self._answers:
-                return self._answers.pop(packet_id)
+    def write(self, encoded: Iterable[bytes]) -> None:
+        if joined := b"".join(encoded):
+            self._open_client().write(joined)
 
-            self._on_end(f"no answer within {TIMEOUT} s")
-            raise Disconnected(self._end)
+    def is_answered(self, packet_id: int | None) -> bool:
+        return packet_id in self._answers
 
-    def acknowledge(self, arrival: Arrival) -> None:
+    def forget(self, packet_id: int | None) -> None:
+        """Discards an answer that nobody waits for, before its identifier is used again."""
+        if packet_id is not None:
+            self._answers.pop(packet_id, None)
+
+    def refusal(self, packet_id: int) -> str | None:
+        """Waits for the answer to a message of QoS 1. Returns None if the broker has taken the message."""
+        code = self._answer(packet_id)[0]
+        if code < packets.FIRST_REFUSAL:
+            return None
+        return f"{_reason(code)} (mosquitto's {_SETTINGS[code]})" if code in _SETTINGS else _reason(code)
+
+    def acknowledge(self, publications: Iterable[packets.Publication]) -> None:
         with contextlib.suppress(Disconnected):
-            self._open_client().ack(arrival.packet_id, arrival.message.qos)
+            self.write(packets.encode_puback(each.packet_id) for each in publications if each.message.qos)
 
     def restart(self, cause: str) -> None:
         """Ends the connection without its will, once the broker has the acknowledgments."""
@@ -217,7 +188,7 @@ class Connection:
                 self._changed.wait_for(lambda: not self.is_open, 1)
             self._on_end("the connection is closed")
 
-    def _open_client(self) -> _Client:
+    def _open_client(self) -> Client:
         if (client := self._client) is None or not self.is_open:
             raise Disconnected(self._end or "the connection is closed")
         return client
@@ -225,8 +196,31 @@ class Connection:
     def _feature(self, name: str, default: int) -> int:
         return getattr(self._features, name, default)
 
-    def _connect(self, **session: Any) -> None:
+    def _answer(self, packet_id: int | None) -> list[int]:
+        def is_decided() -> bool:
+            return packet_id in self._answers or not self.is_open
+
+        with self._changed:
+            arrivals = self._arrivals
+            waited = TIMEOUT
+            if not self._changed.wait_for(is_decided, TIMEOUT) and arrivals != self._arrivals:
+                # The answer may be behind a long backlog of messages. But messages may never end, so this wait is the last.
+                self._changed.wait_for(is_decided, TIMEOUT)
+                waited += TIMEOUT
+
+            if packet_id is not None and packet_id in self._answers:
+                return self._answers.pop(packet_id)
+
+            self._on_end(f"no answer within {waited} s")
+            raise Disconnected(self._end)
+
+    def _connect(self, will: Message | None, **session: Any) -> None:
         client = self._open_client()
+        if will is not None:
+            properties = _properties.Properties(PacketTypes.WILLMESSAGE)
+            properties.UserProperty = [(MARK, will.fingerprint)]
+            client.will_set(will.name, will.payload, will.qos, will.retain, properties)
+
         broker = f"the broker {self._settings.url}"
         try:
             client.connect(self._settings.host, self._settings.port, keepalive=TIMEOUT, **session)
@@ -237,9 +231,10 @@ class Connection:
 
         client.loop_start()
         try:
-            reason = self.answer(0)
+            reason = ReasonCode(PacketTypes.CONNACK, identifier=self._answer(0)[0])
         except Disconnected as error:
-            raise Disconnected(f"{error}; does this port need mqtts://, or lack MQTT 5?") from None
+            needed = "mqtts://" if self._settings.tls is None else "a client certificate that it trusts (--cert-file)"
+            raise Disconnected(f"{error}; does this port need {needed}, or lack MQTT 5?") from None
 
         if str(reason) in _TRANSIENT:
             raise Disconnected(str(reason))
@@ -250,22 +245,26 @@ class Connection:
         if reason.is_failure:
             raise Failed(REFUSED, f"{broker} refuses the bridge: {reason} (--username, --password-file)")
 
-    def _subscribe(self, filter: str, options: Any, properties: Any) -> None:
-        _, packet_id = self._open_client().subscribe(filter, options=options, properties=properties)
-        reason = self.answer(packet_id)
-        if reason.is_failure or reason.value < options.QoS:
-            raise Failed(REFUSED, f"the broker refuses the subscription to {names.shown(filter)}: {reason}")
+    def _subscribe(self, filters: Sequence[str], options: Any, properties: Any) -> None:
+        _, packet_id = self._open_client().subscribe([(filter, options) for filter in filters], properties=properties)
+        for filter, code in zip(filters, self._answer(packet_id), strict=False):
+            if code >= packets.FIRST_REFUSAL or code < options.QoS:
+                reason = ReasonCode(PacketTypes.SUBACK, identifier=code)
+                raise Failed(REFUSED, f"the broker refuses the subscription to {names.shown(filter)}: {reason}")
 
-    def _on_connect(self, client: object, data: object, _flags: object, reason: ReasonCode, features: object) -> None:
+    def _on_connect(
+        self, _client: object, _data: object, flags: paho.ConnectFlags, reason: ReasonCode, features: object
+    ) -> None:
         self._features = features
-        self._on_answer(client, data, 0, reason, None)
+        self.was_resumed = flags.session_present
+        self._on_answer(0, reason.value)
 
-    def _on_answers(self, client: object, data: object, packet_id: int, reasons: list[ReasonCode], _: object) -> None:
-        self._on_answer(client, data, packet_id, reasons[0], None)
+    def _on_answers(self, _client: object, _data: object, packet_id: int, reasons: list[ReasonCode], _: object) -> None:
+        self._on_answer(packet_id, *(reason.value for reason in reasons))
 
-    def _on_answer(self, _client: object, _data: object, packet_id: int, reason: ReasonCode, _: object) -> None:
+    def _on_answer(self, packet_id: int, *codes: int) -> None:
         with self._changed:
-            self._answers[packet_id] = reason
+            self._answers[packet_id] = list(codes)
             self._changed.notify_all()
 
     def _on_disconnect(self, _client: object, _data: object, _flags: object, reason: ReasonCode, _: object) -> None:
@@ -278,62 +277,22 @@ class Connection:
             self._end = self._end or reason.rstrip(".")
             self._changed.notify_all()
 
-    def _on_message(self, _client: object, _data: object, packet: paho.MQTTMessage) -> None:
+    def _on_publish_packet(self, first_byte: int, body: bytes) -> None:
         # Those that were still under way must not mix with the next connection's.
         if not self.is_open:
             return
 
         self._arrivals += 1
-        given: dict[str, Any] = vars(packet.properties)
-        properties: dict[str, Any] = {}
-        defect = None
-        try:
-            properties = _header_fields(given)
-        except ValueError as error:
-            defect = str(error)
-
-        lifetime = given.get("MessageExpiryInterval")
-        expires_at = None if lifetime is None else time.time() + lifetime
-        message = Message(packet.topic, bytes(packet.payload), packet.qos, bool(packet.retain), expires_at, properties)
-
-        # A client may copy a request's properties into its response, so a mark counts only on its own message.
-        marks = (text for key, text in given.get("UserProperty", ()) if key == MARK)
-        mark = next((text for text in marks if text.startswith(message.checksum)), None)
-        subscriptions: list[int] = [] if "defect" in given else given.get("SubscriptionIdentifier", [])
-        self._on_arrival(Arrival(message, mark, subscriptions, defect, self, packet.mid))
+        self._on_packet(self, first_byte, body)
 
 
 def _disable_nagle(_client: object, _data: object, opened: Any) -> None:
     opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
-def _header_fields(given: dict[str, Any]) -> dict[str, Any]:
-    if "defect" in given:
-        raise ValueError(given["defect"])
-
-    fields = {"utf8": bool(given.get("PayloadFormatIndicator")), "user_properties": given.get("UserProperty", [])}
-    if "ContentType" in given:
-        fields["content_type"] = given["ContentType"]
-    if "ResponseTopic" in given:
-        fields["response_topic"] = given["ResponseTopic"]
-    if "CorrelationData" in given:
-        fields["correlation_data"] = base64.b64encode(given["CorrelationData"])
-    return check_properties(fields)
-
-
-def _marked_properties(message: Message) -> Any:
-    fields = message.properties
-    properties = _properties.Properties(PacketTypes.PUBLISH)
-    properties.UserProperty = [*fields.get("user_properties", ()), (MARK, message.fingerprint)]
-
-    if message.expires_at is not None:
-        properties.MessageExpiryInterval = min(max(1, math.ceil(message.expires_at - time.time())), _MAX_EXPIRY)
-    if "utf8" in fields:
-        properties.PayloadFormatIndicator = 1
-    if "content_type" in fields:
-        properties.ContentType = fields["content_type"]
-    if "response_topic" in fields:
-        properties.ResponseTopic = fields["response_topic"]
-    if "correlation_data" in fields:
-        properties.CorrelationData = base64.b64decode(fields["correlation_data"])
-    return properties
+def _reason(code: int) -> str:
+    """Brokers also put the codes of other packets into PUBACK, and codes of their own."""
+    for packet_type in (PacketTypes.PUBACK, PacketTypes.DISCONNECT):
+        with contextlib.suppress(KeyError, ValueError):
+            return str(ReasonCode(packet_type, identifier=code))
+    return f"reason code {code}"

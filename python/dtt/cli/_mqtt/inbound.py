@@ -2,46 +2,55 @@
 
 from __future__ import annotations
 
+import functools
+import itertools
 import time
+from typing import NamedTuple
 
 import dtt
 from dtt.cli._mqtt import names
 from dtt.cli._mqtt.broker import POLL_INTERVAL, Broker, Pending
 from dtt.cli._mqtt.connection import WINDOW
-from dtt.cli._mqtt.message import decode
+from dtt.cli._mqtt.message import Message, decode
+from dtt.cli._mqtt.mirror import Mirror
+from dtt.cli._mqtt.progress import Progress
 from dtt.cli._mqtt.site import Site
 
-#: In seconds: how often a cursor is saved that has passed only this site's messages, and the limit of one ``sync``.
+#: In seconds: how often a cursor is saved that has passed no entering message, and the limit of one ``sync``.
 CHECKPOINT_INTERVAL = 5
 SYNC_TIMEOUT = 10
 
 
+class _Entering(NamedTuple):
+    event: dtt.Received
+    cursor: int
+    pending: Pending
+
+
 class Inbound:
-    def __init__(self, site: Site, broker: Broker) -> None:
+    def __init__(self, site: Site, broker: Broker, progress: Progress) -> None:
         self._site = site
         self._broker = broker
         self._cursor = site.state.cursor
         self._events = site.topic.events(after=self._cursor)
-        self._received = 0
+        self._progress = progress
+        self._saved_at = time.monotonic()
         #: The Unix time at which the last catch-up began, and how many messages have come that were sent before it.
         self._backlog_end = 0.0
         self._backlog_received = 0
 
     def run(self) -> None:
-        saved_at = time.monotonic()
+        self._index_old_log()
         for first in self._events:
             batch = [first]
             while len(batch) < WINDOW and (event := self._events.get_nowait()) is not None:
                 batch.append(event)
 
-            received = self._received
             self._forward(batch)
+            if time.monotonic() - self._saved_at >= CHECKPOINT_INTERVAL:
+                self._save(self._cursor)
 
-            if self._received > received or time.monotonic() - saved_at >= CHECKPOINT_INTERVAL:
-                self._site.state.save_cursor(self._cursor)
-                saved_at = time.monotonic()
-
-        self._site.state.save_cursor(self._cursor)
+        self._save(self._cursor)
 
     def stop(self) -> None:
         self._events.close()
@@ -71,52 +80,122 @@ class Inbound:
                     return entry.cursor <= end
         return False
 
+    def _index_old_log(self) -> None:
+        """Release 9 did not note where its log has large retained messages, so such a log is read once."""
+        site = self._site
+        if self._cursor and not site.state.progress.get("indexed"):
+            cursor = 0
+            with site.topic.stored_after() as entries:
+                for entry in entries:
+                    site.sleep(0)
+                    if isinstance(entry, dtt.Received):
+                        site.table.index(entry, after=cursor)
+                        cursor = entry.cursor or cursor
+        site.state.progress.set("indexed", True)
+
+    def _save(self, cursor: int) -> None:
+        self._site.state.save_cursor(cursor)
+        self._saved_at = time.monotonic()
+
     def _forward(self, batch: list[dtt.Event]) -> None:
         warnings = self._site.warnings
         cursor = self._cursor
-        entering: list[Pending] = []
+        entering: list[_Entering] = []
 
         for event in batch:
             if isinstance(event, dtt.Missed):
                 warnings.add("messages are missing", f"{event.count} of the member {event.author.short()}")
             elif isinstance(event, dtt.Lagged):
                 warnings.add("messages may be lost or repeated", "a log was trimmed, damaged or replaced")
+                self._progress.expect_replay()
             elif isinstance(event, dtt.Received):
+                self._site.table.index(event, after=cursor)
                 cursor = event.cursor or cursor
                 if (pending := self._admit(event)) is not None:
-                    entering.append(pending)
+                    entering.append(_Entering(event, cursor, pending))
 
-        if entering:
-            self._broker.publish(entering)
+        for may_repeat, run in itertools.groupby(entering, lambda each: each.pending.message.may_repeat):
+            self._publish(list(run), may_repeat)
         self._cursor = cursor
+
+    def _publish(self, run: list[_Entering], may_repeat: bool) -> None:
+        """A kill repeats the messages if their cursor is saved after them, and loses them if it is saved before."""
+        if not may_repeat:
+            self._broker.link()
+            self._save(run[-1].cursor)
+
+        self._broker.publish(each.pending for each in run)
+        if may_repeat:
+            self._save(run[-1].cursor)
+        self._progress.note(each.event for each in run)
 
     def _admit(self, event: dtt.Received) -> Pending | None:
         site = self._site
         if event.author is None or event.sent_at is None or event.author == site.node.id:
             return None
 
-        self._received += 1
         sent_at = event.sent_at.timestamp()
         if sent_at < self._backlog_end:
             self._backlog_received += 1
 
         try:
-            message = decode(event.content)
+            message = site.settings.prefix.entering(decode(event.content))
         except ValueError as error:
-            site.warnings.add("a message is not a valid MQTT message", f"from {event.author.short()}: {error}")
+            site.drop("in", "a message is not a valid MQTT message", f"from {event.author.short()}: {error}")
             return None
 
-        if not names.is_selected(site.settings.inbound, message.name):
+        if message is None or not names.is_selected(site.settings.inbound, message.name):
             return None
 
         # A new log fetches the topic's whole history, whose commands must not run again.
         if sent_at < site.state.first_start:
             if not message.retain:
-                site.warnings.add("a message from before this site's first start is skipped", names.shown(message.name))
+                site.drop("in", "a message from before this site's first start is skipped", names.shown(message.name))
+            return None
+
+        if self._progress.was_handled(event):
+            site.drop("in", "a message that this site has published before is skipped", names.shown(message.name))
             return None
 
         if event.late:
             site.warnings.add("a missing message has come late, maybe out of order", names.shown(message.name))
-        if message.retain or site.settings.max_age is None:
-            return Pending(message)
-        return Pending(message, stale_at=sent_at + site.settings.max_age)
+        return Pending(message, functools.partial(self._objection, message, sent_at))
+
+    def _objection(self, message: Message, sent_at: float, mirror: Mirror) -> str | None:
+        max_age = self._site.settings.max_age
+        is_stale = max_age is not None and sent_at + max_age < time.time()
+        if is_stale and (not message.retain or self._is_replaced(message, sent_at)):
+            return "a message older than --max-age is dropped"
+        if message.retain and self._loses_to_local_edit(message, sent_at, mirror):
+            return "a retained message is dropped, since this site has a newer one"
+        return None
+
+    def _is_replaced(self, message: Message, sent_at: float) -> bool:
+        table = self._site.table
+        if table.fetched_at < sent_at and self._site.topic.is_joined:
+            table.fetch()
+
+        # A message's own value is written before the message, so a later value belongs to another one.
+        value = table.value(message.name)
+        if value is None or value.sent_at.timestamp() < sent_at:
+            return False
+        if value.sent_at.timestamp() > sent_at:
+            return True
+
+        latest = table.latest(message.name)
+        return latest is not None and latest.message.fingerprint != message.fingerprint
+
+    def _loses_to_local_edit(self, message: Message, sent_at: float, mirror: Mirror) -> bool:
+        site = self._site
+        retained = mirror.get(message.name)
+        if retained is not None:
+            if retained.edited_at is None:
+                return False
+            site.warn_of_conflict(message.name)
+            if retained.local is None or not site.state.was_sent(retained.local):
+                return retained.edited_at >= sent_at
+
+        # Once the local edit is in the table, the table decides, so that all sites choose the same winner. The
+        # table also has the deletions from before this connection, which the broker cannot show.
+        value = site.table.value(message.name)
+        return value is not None and value.author == site.node.id and value.sent_at.timestamp() >= sent_at

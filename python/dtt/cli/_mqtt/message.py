@@ -20,6 +20,9 @@ UNTRACKED = b""
 #: The name of the user property with which a bridge marks what it publishes.
 MARK = "dtt"
 
+_SORTED_JSON = json.JSONEncoder(sort_keys=True)
+_COMPACT_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+
 
 @dataclass(frozen=True)
 class Message:
@@ -31,6 +34,11 @@ class Message:
     """A Unix time."""
     properties: dict[str, Any] = field(default_factory=dict[str, Any])
     """The other properties of MQTT 5, as the header has them."""
+
+    @property
+    def may_repeat(self) -> bool:
+        """QoS 0 means at most once. A retained message is state, however, and has to arrive."""
+        return self.qos > 0 or self.retain
 
     def is_expired(self) -> bool:
         return self.expires_at is not None and self.expires_at <= time.time()
@@ -45,12 +53,16 @@ class Message:
         if not self.payload:
             return self.checksum
 
-        rest = json.dumps([self.properties, self.expires_at is None], sort_keys=True)
+        rest = _SORTED_JSON.encode([self.properties, self.expires_at is None])
         return self.checksum + hashlib.sha256(rest.encode()).hexdigest()[:8]
 
 
 def deletion(name: str) -> Message:
     return Message(name, b"", retain=True)
+
+
+def availability(name: str, is_online: bool) -> Message:
+    return Message(name, b"online" if is_online else b"offline", retain=True)
 
 
 def encode(message: Message) -> bytes:
@@ -62,7 +74,7 @@ def encode(message: Message) -> bytes:
     if message.expires_at is not None:
         header["expires_at"] = round(message.expires_at, 3)
 
-    line = json.dumps(header | message.properties, ensure_ascii=False, separators=(",", ":"))
+    line = _COMPACT_JSON.encode(header | message.properties)
     return line.encode() + b"\n" + message.payload
 
 
@@ -97,7 +109,7 @@ def check_properties(header: dict[str, Any]) -> dict[str, Any]:
     if pairs := _pairs(header.get("user_properties", [])):
         found["user_properties"] = pairs
 
-    # paho cannot read such properties back, and so would not find the mark among them.
+    # A bridge of release 9 cannot read such properties back, and so would not find the mark among them.
     if found and "\ufeff" in json.dumps(found, ensure_ascii=False):
         raise ValueError("a property has the character U+FEFF")
     return found

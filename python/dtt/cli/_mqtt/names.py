@@ -11,6 +11,16 @@ MAX_BYTES = 65_535
 #: Where a bridge tells its own site whether it has a neighbor. No filter selects it.
 LINK = "dtt/link"
 
+#: The beginnings of the names for each site's state, and of the keys for its progress. No filter selects them either.
+SITES = "dtt/sites/"
+PROGRESS = "$dtt/progress/"
+
+#: The warning for a broker that refuses ``dtt/link`` or a site's state.
+STATE_REFUSED = "the broker refuses a topic of the bridge itself"
+
+#: The nick of a bridge without ``--nick``.
+_DEFAULT_NICK = "mqtt"
+
 # A broker may disconnect a client that sends one of these (MQTT 5.0, 1.5.4).
 _PLANE_ENDS = "".join(chr(plane << 16 | end) for plane in range(17) for end in (0xFFFE, 0xFFFF))
 _FORBIDDEN = re.compile(rf"[\x00-\x1f\x7f-\x9f\ud800-\udfff\ufdd0-\ufdef{_PLANE_ENDS}]")
@@ -59,8 +69,20 @@ def matches(filter: str, name: str) -> bool:
     return len(wanted) == len(levels) and all(want in ("+", level) for want, level in zip(wanted, levels, strict=True))
 
 
+def of_site(nick: str, short_id: str) -> str:
+    """The name that has a site's state."""
+    try:
+        return SITES + check_name("the nick", short_id if nick == _DEFAULT_NICK else nick)
+    except ValueError:
+        return SITES + short_id
+
+
+def is_reserved(name: str) -> bool:
+    return name == LINK or name.startswith((SITES, PROGRESS))
+
+
 def is_selected(filters: Iterable[str], name: str) -> bool:
-    return name != LINK and any(matches(filter, name) for filter in filters)
+    return not is_reserved(name) and any(matches(filter, name) for filter in filters)
 
 
 def shown(name: str) -> str:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-import contextlib
+import itertools
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 import dtt
 from dtt.cli import REFUSED, Failed, _health
-from dtt.cli._mqtt import names
-from dtt.cli._mqtt.connection import WINDOW, Arrival, Connection
+from dtt.cli._mqtt import names, packets
+from dtt.cli._mqtt.connection import WINDOW, Connection
 from dtt.cli._mqtt.message import UNTRACKED, Message, encode
 from dtt.cli._mqtt.site import Site
+from dtt.cli._mqtt.table import fits_key
 
 #: The memory for waiting messages. QoS 0 has no flow control, and mosquitto 2.0.11 exceeds the window of QoS 1.
 MAX_QUEUED_BYTES = 32 << 20
@@ -22,6 +24,11 @@ MESSAGE_OVERHEAD = 1024
 RETRY_INTERVAL = 1
 
 _NOT_TRACKED = (dtt.TooLargeError, dtt.InvalidArgumentError, dtt.RefusedError)
+
+
+class Arrival(NamedTuple):
+    publication: packets.Publication
+    connection: Connection
 
 
 class Outbound:
@@ -35,15 +42,16 @@ class Outbound:
         #: Held while messages are sent and acknowledged.
         self.lock = threading.RLock()
 
-    def put(self, arrival: Arrival) -> None:
-        message = arrival.message
+    def put(self, connection: Connection, first_byte: int, body: bytes) -> None:
+        arrival = Arrival(packets.decode_publish(first_byte, body), connection)
+        message = arrival.publication.message
         with self._changed:
             if self._queued_bytes < MAX_QUEUED_BYTES and arrival.connection is not self._overflowed:
                 self._queue.append(arrival)
                 self._queued_bytes += _size(message)
                 self._changed.notify()
             elif message.qos == 0:
-                self._site.warnings.add("a message of QoS 0 is dropped, since too many wait", names.shown(message.name))
+                self._site.drop("out", "a message of QoS 0 is dropped, since too many wait", names.shown(message.name))
             elif arrival.connection.is_open:
                 self._overflowed = arrival.connection
 
@@ -84,31 +92,31 @@ class Outbound:
         with self.lock:
             with self._changed:
                 batch = [self._queue.popleft() for _ in range(min(WINDOW, len(self._queue)))]
-                self._queued_bytes -= sum(_size(arrival.message) for arrival in batch)
+                self._queued_bytes -= sum(_size(arrival.publication.message) for arrival in batch)
 
-            leaving = [arrival for arrival in batch if self._may_leave(arrival)]
-            for arrival in leaving:
-                if arrival.defect is not None:
-                    detail = f"{names.shown(arrival.message.name)}: {arrival.defect}"
+            leaving = [publication for publication, _ in batch if self._may_leave(publication)]
+            for publication in leaving:
+                if publication.defect is not None:
+                    detail = f"{names.shown(publication.message.name)}: {publication.defect}"
                     self._site.warnings.add("a message is sent without its properties", detail)
-            self.send([arrival.message for arrival in leaving])
+            self.send([publication.message for publication in leaving])
 
-            for arrival in batch:
-                arrival.connection.acknowledge(arrival)
+            for connection, arrivals in itertools.groupby(batch, lambda arrival: arrival.connection):
+                connection.acknowledge(arrival.publication for arrival in arrivals)
 
             if self._overflowed is not None and not self._queue:
                 self._overflowed.restart("it has sent more messages than fit into memory")
             return len(batch)
 
-    def _may_leave(self, arrival: Arrival) -> bool:
-        name = arrival.message.name
-        if arrival.mark is not None or not names.is_selected(self._site.settings.outbound, name):
+    def _may_leave(self, publication: packets.Publication) -> bool:
+        name = publication.message.name
+        if publication.mark is not None or not names.is_selected(self._site.settings.outbound, name):
             return False
 
         # A broker may send a copy for each matching subscription. That of the oldest one counts, since a newer
         # subscription may not have existed when the message was queued.
         oldest = min(id for filter, id in self._site.state.subscriptions.items() if names.matches(filter, name))
-        return min(arrival.subscriptions, default=oldest) <= oldest
+        return min(publication.subscriptions, default=oldest) <= oldest
 
     def _wait_for_access(self) -> None:
         while True:
@@ -120,25 +128,33 @@ class Outbound:
             self._site.sleep(RETRY_INTERVAL)
 
     def _write(self, message: Message) -> None:
+        try:
+            message = self._site.settings.prefix.leaving(message)
+        except ValueError as error:
+            self._site.drop("out", "an oversized message is dropped", f"{names.shown(message.name)}: {error}")
+            return
+
         content = encode(message)
         # The value comes first, so that it is older than any write by which another site reacts to the message.
-        if message.retain:
+        if message.retain and fits_key(message.name):
             self._track(message.name, content)
 
         try:
             self._retry(lambda: self._site.topic.broadcast(content))
+            self._site.counts.add("out", "forwarded")
         except dtt.TooLargeError as error:
-            self._site.warnings.add("an oversized message is dropped", f"{names.shown(message.name)}: {error}")
+            self._site.drop("out", "an oversized message is dropped", f"{names.shown(message.name)}: {error}")
 
     def _track(self, name: str, content: bytes) -> None:
         topic = self._site.topic
         try:
             self._retry(lambda: topic.set(name, content))
-        except _NOT_TRACKED as error:
-            self._site.warnings.add("a retained message will not be repaired", f"{names.shown(name)}: {error}")
-            # Otherwise, a repair would bring the name's previous message back.
-            with contextlib.suppress(*_NOT_TRACKED):
+        except _NOT_TRACKED:
+            # The empty value tells the bridges to take the message from their logs.
+            try:
                 self._retry(lambda: topic.set(name, UNTRACKED))
+            except _NOT_TRACKED as error:
+                self._site.warnings.add("a retained message will not be repaired", f"{names.shown(name)}: {error}")
 
     def _retry(self, write: Callable[[], object]) -> None:
         while True:

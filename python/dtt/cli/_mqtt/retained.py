@@ -5,17 +5,19 @@ from __future__ import annotations
 import contextlib
 import enum
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import dtt
 from dtt.cli._mqtt import names
-from dtt.cli._mqtt.broker import Broker, Link
+from dtt.cli._mqtt.broker import Broker
 from dtt.cli._mqtt.connection import WINDOW, Disconnected
 from dtt.cli._mqtt.inbound import Inbound
-from dtt.cli._mqtt.message import Message, decode, deletion
+from dtt.cli._mqtt.link import Link, retained_qos
+from dtt.cli._mqtt.message import Message, deletion
 from dtt.cli._mqtt.mirror import Retained
 from dtt.cli._mqtt.outbound import Outbound
 from dtt.cli._mqtt.site import Site
+from dtt.cli._mqtt.table import Edit, fits_key
 
 #: How long a difference must last, in seconds. Most are ended by a message that is under way.
 SETTLE_TIME = 2
@@ -24,15 +26,17 @@ SETTLE_TIME = 2
 class Direction(enum.Enum):
     TO_TOPIC = 1
     TO_BROKER = 2
+    #: This site's own message gets no mark, so that it can leave again with another ticket.
+    BACK_TO_BROKER = 3
 
 
 @dataclass(frozen=True)
 class Repair:
-    """It is void once the value or the retained message has changed."""
+    """It is void once the topic's edit or the retained message has changed."""
 
     direction: Direction
     message: Message
-    value: dtt.Value | None
+    edit: Edit | None
     retained: Retained | None
 
 
@@ -42,16 +46,33 @@ class Reconciler:
         self._broker = broker
         self._outbound = outbound
         self._inbound = inbound
+        self._authors: dict[str, dtt.NodeId] = {}
 
     def run(self) -> None:
         while True:
             link = self._broker.link()
             # A new watch begins with all values, as a new mirror does with all retained messages.
             with contextlib.suppress(Disconnected), self._site.topic.watch() as watch:
-                link.observer.round_trip()
+                keys = {key for key, _ in self._site.state.logged.items()}
                 while True:
-                    changed = {value.key for value in iter(watch.get_nowait, None)}
+                    while (value := watch.get_nowait()) is not None:
+                        keys.add(value.key)
+                        self._note_author(value)
+
+                    changed = {name for key in keys if (name := self._selected_name(key)) is not None}
                     self._reconcile(link, changed | link.mirror.take_changed())
+                    keys = self._site.table.take_indexed()
+
+    def _selected_name(self, key: str) -> str | None:
+        settings = self._site.settings
+        name = settings.prefix.name(key)
+        return name if name is not None and names.is_selected(settings.filters, name) else None
+
+    def _note_author(self, value: dtt.Value) -> None:
+        if (name := self._selected_name(value.key)) is None:
+            return
+        if self._authors.setdefault(name, value.author) != value.author:
+            self._site.warn_of_conflict(name)
 
     def _reconcile(self, link: Link, changed: set[str]) -> None:
         """A name that changes meanwhile is left to the next call."""
@@ -67,16 +88,22 @@ class Reconciler:
         self._outbound.catch_up(link.session)
         self._inbound.catch_up()
 
+        repairs = self._still_needed(link, repairs)
+        leaving = [repair.message.name for repair in repairs if repair.direction is Direction.TO_TOPIC]
+        qos = retained_qos(self._site, leaving)
+
         for start in range(0, len(repairs), WINDOW):
             self._site.sleep(0)
-            self._apply(link, repairs[start : start + WINDOW])
+            self._apply(link, repairs[start : start + WINDOW], qos)
 
-    def _apply(self, link: Link, repairs: list[Repair]) -> None:
+    def _apply(self, link: Link, repairs: list[Repair], qos: dict[str, int]) -> None:
         with self._outbound.lock:
-            self._outbound.send(self._due(link, repairs, Direction.TO_TOPIC))
+            leaving = self._due(link, repairs, Direction.TO_TOPIC)
+            self._outbound.send([replace(message, qos=qos.get(message.name, 1)) for message in leaving])
 
         with self._broker.lock:
             self._broker.restore(self._due(link, repairs, Direction.TO_BROKER))
+            self._broker.restore(self._due(link, repairs, Direction.BACK_TO_BROKER), is_marked=False)
 
     def _due(self, link: Link, repairs: list[Repair], direction: Direction) -> list[Message]:
         link.observer.round_trip()
@@ -87,7 +114,7 @@ class Reconciler:
         needed: list[Repair] = []
         for earlier in repairs:
             repair = self._plan(link, earlier.message.name)
-            if repair is not None and repair.value == earlier.value and repair.retained is earlier.retained:
+            if repair is not None and repair.edit == earlier.edit and repair.retained is earlier.retained:
                 needed.append(repair)
         return needed
 
@@ -96,48 +123,50 @@ class Reconciler:
         if not names.is_selected(site.settings.filters, name):
             return None
 
-        value = self._value(name)
-        wanted = self._wanted(value)
+        edit = site.table.latest(name)
         retained = link.mirror.get(name)
         local = None if retained is None else retained.local
 
-        if wanted is not None and wanted.fingerprint == (retained or deletion(name)).fingerprint:
+        if edit is not None and edit.message.fingerprint == (retained or deletion(name)).fingerprint:
             # It must not pass for a new message when the value changes.
             if local is not None:
                 site.state.note_sent([local])
             return None
 
         if local is not None and not site.state.was_sent(local) and not local.is_expired():
-            return Repair(Direction.TO_TOPIC, local, value, retained)
+            return Repair(Direction.TO_TOPIC, local, edit, retained)
 
-        if value is None or wanted is None:
+        if edit is None or not self._may_write(link, edit, retained):
             return None
-        if value.author != site.node.id and not names.is_selected(site.settings.inbound, name):
-            return None
-        if not wanted.is_expired():
-            return Repair(Direction.TO_BROKER, wanted, value, retained)
+        if not edit.message.is_expired():
+            is_own = edit.author == site.node.id and site.state.was_sent(edit.message)
+            return Repair(Direction.BACK_TO_BROKER if is_own else Direction.TO_BROKER, edit.message, edit, retained)
 
         # The expired message has replaced an earlier one, which this broker may still have.
         if retained is not None and retained.fingerprint != deletion(name).fingerprint:
-            return Repair(Direction.TO_BROKER, deletion(name), value, retained)
+            return Repair(Direction.TO_BROKER, deletion(name), edit, retained)
         return None
 
-    def _value(self, name: str) -> dtt.Value | None:
-        try:
-            return self._site.topic.get(name)
-        except (dtt.InvalidArgumentError, dtt.TooLargeError):
-            # The name is too long for a key.
-            return None
+    def _may_write(self, link: Link, edit: Edit, retained: Retained | None) -> bool:
+        """Whether the topic's edit may replace what the broker has."""
+        site = self._site
+        name = edit.message.name
+        is_own = edit.author == site.node.id
+        if not is_own and not names.is_selected(site.settings.inbound, name):
+            return False
 
-    def _wanted(self, value: dtt.Value | None) -> Message | None:
-        if value is None or not value.content:
-            return None
+        if retained is None:
+            is_refill = is_own or site.state.held.get(name, False)
+            is_excluded = is_refill and names.is_selected(site.settings.no_refill, name)
+            return link.mirror.is_complete and not is_excluded
 
-        try:
-            message = decode(value.content)
-            if message.name != value.key or not message.retain:
-                raise ValueError("its topic is not its key, or retain is not true")
-        except ValueError as error:
-            self._site.warnings.add("a value is not a retained MQTT message", f"{names.shown(value.key)}: {error}")
-            return None
-        return message
+        # Without a value, nothing proves that the log's message is the latest.
+        if not fits_key(site.settings.prefix.key(name)):
+            return False
+        if retained.edited_at is None:
+            return True
+
+        if not is_own:
+            site.warn_of_conflict(name)
+        # A local edit that has left the site has already lost against this one in the table.
+        return retained.local is not None or retained.edited_at < edit.sent_at

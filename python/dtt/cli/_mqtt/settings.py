@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 import dtt
 from dtt.cli import _files, _options
 from dtt.cli._mqtt import names
+from dtt.cli._mqtt.prefix import Prefix
 
 PORTS = {"mqtt": 1883, "mqtts": 8883}
 
@@ -25,6 +26,9 @@ class Settings:
     outbound: list[str]
     inbound: list[str]
     max_age: float | None
+    no_refill: list[str]
+    prefix: Prefix
+    nick: str
 
     @property
     def filters(self) -> list[str]:
@@ -41,11 +45,38 @@ def read(options: argparse.Namespace) -> Settings:
     url = options.broker.strip()
     scheme, host, port = _address(url)
     tls = _tls(scheme, options.ca_file)
-    return Settings(url, host, port, tls, _username(options), _password(options), outbound, inbound, options.max_age)
+    _load_certificate(tls, options.cert_file, options.cert_key_file)
+    return Settings(
+        url=url,
+        host=host,
+        port=port,
+        tls=tls,
+        username=_username(options),
+        password=_password(options),
+        outbound=outbound,
+        inbound=inbound,
+        max_age=options.max_age,
+        no_refill=sorted(_filters(options, "no-refill")),
+        prefix=_prefix(options.prefix),
+        nick=options.nick,
+    )
+
+
+def _prefix(text: str | None) -> Prefix:
+    if text is None:
+        return Prefix()
+
+    try:
+        levels = names.check_name("the prefix", text.removesuffix("/"))
+        if levels.startswith("$") or names.is_reserved(f"{levels}/"):
+            raise ValueError(f"names that begin with $ or {names.SITES} are reserved")
+    except ValueError as error:
+        raise dtt.InvalidArgumentError(f"--prefix {names.shown(text)}: {error}") from None
+    return Prefix(f"{levels}/")
 
 
 def _filters(options: argparse.Namespace, flag: str) -> set[str]:
-    filters: list[str] = getattr(options, flag)
+    filters: list[str] = getattr(options, flag.replace("-", "_"))
     for filter in filters:
         try:
             names.check_filter(filter)
@@ -86,6 +117,32 @@ def _tls(scheme: str, ca_file: str | None) -> ssl.SSLContext | None:
     except (ssl.SSLError, ValueError) as error:
         raise dtt.InvalidArgumentError(f"--ca-file {_files.shown(ca_file)}: no PEM certificates: {error}") from None
     return context
+
+
+def _load_certificate(tls: ssl.SSLContext | None, cert_file: str | None, key_file: str | None) -> None:
+    if cert_file is None:
+        if key_file is not None:
+            raise dtt.InvalidArgumentError("--cert-key-file: --cert-file is needed as well")
+        return
+    if tls is None:
+        raise dtt.InvalidArgumentError("--cert-file: --broker must begin with mqtts://")
+
+    given = f"--cert-file {_files.shown(cert_file)}"
+    if key_file is not None:
+        given += f" with --cert-key-file {_files.shown(key_file)}"
+
+    # Without this callback, OpenSSL would ask at the terminal, which a service lacks.
+    def refuse_passphrase() -> str:
+        raise dtt.InvalidArgumentError(f"{given}: the key has a passphrase; remove it with openssl pkey")
+
+    try:
+        tls.load_cert_chain(cert_file, key_file, refuse_passphrase)
+    except ssl.SSLError as error:
+        raise dtt.InvalidArgumentError(
+            f"{given}: a PEM certificate and its key (--cert-key-file) are needed: {error}"
+        ) from None
+    except OSError as error:
+        raise dtt.InvalidArgumentError(f"{given}: {error.strerror}") from None
 
 
 def _username(options: argparse.Namespace) -> str | None:

@@ -23,6 +23,8 @@ class _Tally:
     printed_at: float = -math.inf
     count: int = 0
     detail: str = ""
+    total: int = 0
+    added_at: float = 0
 
 
 class Warnings:
@@ -31,13 +33,32 @@ class Warnings:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
+        self._told: set[tuple[str, str]] = set()
 
-    def add(self, kind: str, detail: str) -> None:
+    def add(self, kind: str, detail: str, count: int = 1) -> None:
         """``kind`` is a constant text."""
         with self._lock:
-            self._tallies[kind].count += 1
-            self._tallies[kind].detail = detail[:MAX_DETAIL]
+            tally = self._tallies[kind]
+            tally.count += count
+            tally.total += count
+            tally.detail = detail[:MAX_DETAIL]
+            tally.added_at = time.monotonic()
         self.flush()
+
+    def add_once(self, kind: str, detail: str) -> None:
+        """For a lasting condition, which would otherwise take a line each minute."""
+        if (kind, detail) not in self._told:
+            self._told.add((kind, detail))
+            self.add(kind, detail)
+
+    def summary(self) -> list[dict[str, object]]:
+        """Each kind of this run with its last detail, for ``dtt status``."""
+        with self._lock:
+            now = time.monotonic()
+            return [
+                {"kind": kind, "detail": tally.detail, "count": tally.total, "age": now - tally.added_at}
+                for kind, tally in self._tallies.items()
+            ]
 
     def flush(self, interval: float = INTERVAL) -> None:
         now = time.monotonic()

@@ -1,0 +1,177 @@
+"""Which retained messages ``dtt mqtt`` writes, which it leaves alone, and under which names."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+from conftest import eventually
+from mqtt_sites import Sites, content, heard, run_dtt, start, wait_for_repairs
+
+pytestmark = pytest.mark.mqtt
+
+
+def test_local_edits_of_entering_names_last_until_a_newer_edit(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "#")
+    home = sites.add("home", "--in", "#")
+    start(cabin, home)
+    member = sites.member()
+    for name in ("moved", "removed", "returns"):
+        cabin.retain(name, "cabin")
+    cabin.retain("moved", "")
+    home.wait_until_retained({"removed": "cabin", "returns": "cabin"})
+
+    home.retain("moved", "home")
+    home.retain("returns", "home")
+    home.retain("removed", "")
+    wait_for_repairs(member, home)
+    assert home.retained() == {"moved": "home", "returns": "home"}
+    assert home.bridge.count("two sites write the same retained topic")
+
+    home.bridge.stop()
+    cabin.retain("returns", "again")
+    cabin.drain()
+    start(home)
+    home.wait_until_retained({"moved": "home", "returns": "again"})
+    wait_for_repairs(member, home)
+    assert home.retained() == {"moved": "home", "returns": "again"}
+
+
+@pytest.mark.parametrize("flag", ["--in", "--both"])
+def test_a_delayed_deletion_does_not_remove_a_newer_local_message(sites: Sites, flag: str) -> None:
+    cabin = sites.add("cabin", "--out", "#")
+    home = sites.add("home", flag, "#")
+    start(cabin, home)
+    cabin.retain("sensor", "cabin")
+    home.wait_until_retained({"sensor": "cabin"})
+    home.bridge.stop()
+    cabin.retain("sensor", "")
+    cabin.drain()
+
+    home.retain("sensor", "home")
+    at_home = home.listen()
+    start(home)
+    at_home.wait_for("drain")
+    assert heard(at_home)[:-1] == ["sensor home"]
+    assert home.bridge.count("since this site has a newer one: 'sensor'")
+
+
+def test_a_delayed_message_does_not_undo_a_deletion_of_an_earlier_run(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    home.bridge.stop()
+    cabin.retain("sensor", "cabin")
+    cabin.drain("end")
+    cabin.bridge.stop()
+    start(home)
+    home.retain("sensor", "")
+    home.drain()
+    home.bridge.stop()
+
+    at_home = home.listen()
+    start(cabin, home)
+    at_home.wait_for("end")
+    assert not at_home.count("sensor")
+    cabin.wait_until_retained({})
+
+
+def test_of_stale_retained_messages_only_the_latest_arrives(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    at_home = home.listen()
+    home.bridge.stop()
+    cabin.publish_each("door", ["closed", "open"] * 50, "-r")
+    cabin.drain()
+    cabin.retain("door", "closed")
+    cabin.retain("end", "x")
+    cabin.drain()
+
+    home.flags += ["--max-age", "10min"]
+    home.launch("import time\ntime.time = lambda now=time.time: now() + 601")
+    at_home.wait_for("end x")
+    assert heard(at_home) == ["door closed", "end x"]
+
+
+def test_large_retained_messages_reach_a_later_site(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "#")
+    home = sites.add("home", "--in", "#")
+    start(cabin)
+    largest = (1 << 20) - len(content("fits", b"", retain=True))
+    latest = {"fits": "x" * largest, "over": "x" * (largest + 1), "deleted": "", "shrunk": "x"}
+    for name, payload in latest.items():
+        cabin.retain(name, "old" * 30_000)
+        cabin.retain(name, payload)
+    cabin.drain()
+
+    at_home = home.listen(format="%t %l")
+    start(home)
+    expected = {name: latest[name] for name in ("fits", "shrunk")}
+    home.wait_until_retained(expected)
+    assert sorted(heard(at_home)) == [f"fits {largest}", "shrunk 1"]
+
+    cabin.bridge.stop()
+    home.bridge.stop()
+    home.empty_broker()
+    start(home)
+    home.wait_until_retained(expected)
+
+
+def test_excluded_names_reach_a_new_site_but_are_not_refilled(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "#", "--no-refill", "+/LWT")
+    home = sites.add("home", "--in", "#", "--no-refill", "+/LWT")
+    start(cabin)
+    cabin.retain("pump/LWT", "Online")
+    cabin.retain("pump/level", "3")
+    cabin.drain()
+    start(home)
+    home.wait_until_retained({"pump/LWT": "Online", "pump/level": "3"})
+
+    for site in (cabin, home):
+        site.bridge.stop()
+        site.empty_broker()
+        start(site)
+    # Repairs come in the order of their names, so the excluded name would come first.
+    for site in (cabin, home):
+        site.wait_until_retained({"pump/level": "3"})
+
+
+def test_repairs_keep_the_qos_and_refilled_messages_leave_with_a_new_ticket(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "#")
+    home = sites.add("home", "--in", "#")
+    cabin.retain("one", "x")
+    cabin.retain("zero", "x", "-q", "0")
+    start(cabin)
+    eventually(lambda: "zero" in cabin.stored(), "the bridge takes both")
+    cabin.empty_broker()
+    cabin.wait_until_retained({"one": "x", "zero": "x"})
+
+    cabin.bridge.stop()
+    shutil.rmtree(cabin.folder)
+    sites.ticket.write_text(run_dtt("ticket").stdout)
+    start(cabin, home)
+    home.wait_until_retained({"one": "x", "zero": "x"})
+    for site in (cabin, home):
+        assert sorted(heard(site.listen(format="%t %q"))) == ["one 1", "zero 0"]
+
+
+def test_a_prefix_keeps_equal_names_apart(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--prefix", "cabin", "--both", "z/#")
+    home = sites.add("home", "--both", "#")
+    cabin.retain("z/state", "cabin")
+    home.retain("z/state", "home")
+    start(cabin, home)
+    home.retain("cabin/z/mode", "eco")
+    home.wait_until_retained({"z/state": "home", "cabin/z/state": "cabin", "cabin/z/mode": "eco"})
+    cabin.wait_until_retained({"z/state": "cabin", "z/mode": "eco"})
+
+    at_cabin = cabin.listen("-R", format="%t %R")
+    at_home = home.listen("-R", format="%t %R")
+    home.publish("z/unprefixed", "x")
+    home.publish("cabin/unselected", "x")
+    home.publish("cabin/z/set", "x", "-D", "publish", "response-topic", "cabin/z/done")
+    at_cabin.wait_for("z/set")
+    assert heard(at_cabin) == ["z/set z/done"]
+    cabin.publish("z/ask", "x", "-D", "publish", "response-topic", "z/answer")
+    at_home.wait_for("cabin/z/ask cabin/z/answer")
+
+    cabin.empty_broker()
+    cabin.wait_until_retained({"z/state": "cabin", "z/mode": "eco"})
+    assert not cabin.bridge.count("two sites") + home.bridge.count("two sites")
