@@ -26,12 +26,12 @@ PAUSE = 0.1
 PATIENCE = 600
 
 BROKER = "user root\nlistener 1883\nallow_anonymous true\nlog_dest none\n"
-GUIDE = "max_queued_messages 100000\npersistence true\nset_tcp_nodelay true\n"
+GUIDE = "max_queued_messages 100000\nqueue_qos0_messages true\npersistence true\nset_tcp_nodelay true\n"
 BRIDGE = f"connection far\naddress {NET}2:1883\ntopic # both 1\nnotifications false\n"
 
 DTT = "`dtt mqtt`"
 #: What each system adds to the sending broker's configuration.
-SYSTEMS = {DTT: "", "mosquitto's bridge": BRIDGE}
+SYSTEMS = {DTT: "", "mosquitto's bridge": BRIDGE, "with a window of 1,000": f"max_inflight_messages 1000\n{BRIDGE}"}
 
 
 def until(holds: Callable[[], bool]) -> None:
@@ -182,6 +182,9 @@ def measure(world: World, system: str, folder: Path) -> dict[str, float]:
 
 def main() -> None:
     BUILD.mkdir(parents=True, exist_ok=True)
+    usage = subprocess.run(["mosquitto", "-h"], capture_output=True, text=True, check=False).stdout
+    print(usage.splitlines()[0])
+
     columns = []
     for system in SYSTEMS:
         # The folder for temporary files may be in memory, where a flush costs nothing.
