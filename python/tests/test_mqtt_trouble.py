@@ -70,6 +70,19 @@ def test_a_broker_that_disconnects_over_the_states_causes_only_a_warning(sites: 
     eventually(lambda: home.status().returncode == 0, "the bridge is healthy")
 
 
+def test_refused_states_are_given_up_if_the_broker_then_disconnects(sites: Sites) -> None:
+    """mosquitto does that if its queues have no limit."""
+    acl = sites.folder / "acl"
+    acl.write_text("topic readwrite open/#\ntopic readwrite $fence\n")
+    home = sites.add("home", "--in", "open/#", config=f"acl_file {acl}\nmax_queued_messages 0")
+    start(home)
+    member = sites.member()
+    member.set("open/x", content("open/x", retain=True))
+    # A repair needs a connection that lasts.
+    home.wait_until_retained({"open/x": "x"})
+    assert home.bridge.count("refuses a topic of the bridge itself")
+
+
 def test_a_lost_session_is_reported(sites: Sites) -> None:
     cabin = sites.add("cabin", "--out", "#")
     start(cabin)
@@ -92,7 +105,7 @@ def test_a_lost_session_is_reported(sites: Sites) -> None:
 def test_denied_messages_of_qos_0_are_reported(sites: Sites) -> None:
     acl = sites.folder / "acl"
     acl.write_text("topic read #\ntopic write dtt/#\ntopic write open/#\n")
-    home = sites.add("home", "--in", "#", config=f"acl_file {acl}")
+    home = sites.add("home", "--in", "#", config=f"acl_file {acl}\nmax_queued_messages 100000")
     start(home)
     member = sites.member()
     for name in ["open/x"] * 3 + ["closed/x"] * 5:

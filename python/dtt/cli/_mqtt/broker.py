@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from dtt.cli import Failed
 from dtt.cli._mqtt import names
-from dtt.cli._mqtt.connection import Disconnected, OnPacket, Oversized
+from dtt.cli._mqtt.connection import Connection, Disconnected, OnPacket, Oversized
 from dtt.cli._mqtt.link import Link, connect
 from dtt.cli._mqtt.message import Message, availability
 from dtt.cli._mqtt.mirror import Mirror
@@ -45,7 +45,8 @@ class Broker:
     def __init__(self, site: Site, on_packet: OnPacket) -> None:
         self._site = site
         self._on_packet = on_packet
-        self._link_state = availability(names.LINK, False)
+        self._link_state: Message | None = None
+        self._has_announcement_failed = False
         self._link: Link | None = None
         self._closing = threading.Event()
         self._backoff = POLL_INTERVAL
@@ -105,9 +106,24 @@ class Broker:
                 self._link_state = message
             self._site.sleep(POLL_INTERVAL)
 
+    def _announce(self, session: Connection) -> None:
+        """Publishes ``dtt/link`` before the fetch, whose end it marks."""
+        self._link_state = None
+        message = availability(names.LINK, self._site.topic.is_joined)
+        # If the message may have ended the last connection, `report_link` takes over, which can give it up.
+        if self._has_announcement_failed or message.fingerprint in self._disconnecting:
+            self._has_announcement_failed = False
+            return
+
+        self._has_announcement_failed = True
+        packet_id, packet = session.encode(message)
+        session.write([packet])
+        self._conclude(session, packet_id, Pending(message))
+        self._has_announcement_failed = False
+        self._link_state = message
+
     def _serve(self) -> None:
-        self._link_state = availability(names.LINK, self._site.topic.is_joined)
-        with connect(self._site, self._on_packet, self._link_state) as link:
+        with connect(self._site, self._on_packet, self._announce) as link:
             self._link = link
             self._backoff = POLL_INTERVAL
             self.problem = None if link.mirror.is_complete else _INCOMPLETE
@@ -172,12 +188,12 @@ class Broker:
                 session.round_trip()
 
             while in_flight:
-                self._conclude(link, *in_flight[0])
+                self._conclude(session, *in_flight[0])
                 in_flight.popleft()
         except Disconnected as error:
             for packet_id, pending in reversed(in_flight):
                 if session.is_answered(packet_id):
-                    self._conclude(link, packet_id, pending)
+                    self._conclude(session, packet_id, pending)
                 elif self._may_retry(pending, error):
                     queue.appendleft(pending)
 
@@ -196,10 +212,13 @@ class Broker:
             self._note_refusal(message.name, error)
             return None
 
-    def _conclude(self, link: Link, packet_id: int, pending: Pending) -> None:
+    def _conclude(self, session: Connection, packet_id: int, pending: Pending) -> None:
         message = pending.message
-        if message.qos and (refusal := link.session.refusal(packet_id)) is not None:
+        if message.qos and (refusal := session.refusal(packet_id)) is not None:
             self._note_refusal(message.name, refusal)
+            # With `max_queued_messages 0`, mosquitto disconnects after each refusal.
+            if message.retain and not _survives(session):
+                self._disconnecting.add(message.fingerprint)
         elif not names.is_reserved(message.name):
             self._site.counts.add("in", "forwarded")
 
@@ -219,10 +238,18 @@ class Broker:
     def _note_refusal(self, name: str, reason: object, count: int = 1) -> None:
         detail = f"{names.shown(name)}: {reason}"
         if names.is_reserved(name):
-            self._site.warnings.add(names.STATE_REFUSED, detail)
+            self._site.warnings.add("the broker refuses a topic of the bridge itself", detail)
         else:
             self._site.counts.add("in", "refused", count)
             self._site.warnings.add("the broker refuses a message", detail, count)
+
+
+def _survives(session: Connection) -> bool:
+    try:
+        session.round_trip()
+    except Disconnected:
+        return False
+    return True
 
 
 def not_connected(url: str) -> str:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 
 from dtt.cli import Failed
 from dtt.cli._mqtt import names, packets
 from dtt.cli._mqtt.connection import WINDOW, Connection, Disconnected, OnPacket
-from dtt.cli._mqtt.message import Message, availability
+from dtt.cli._mqtt.message import availability
 from dtt.cli._mqtt.mirror import Mirror
 from dtt.cli._mqtt.site import Site
 
@@ -37,14 +37,11 @@ class Link:
 
 
 @contextlib.contextmanager
-def connect(site: Site, on_packet: OnPacket, link_state: Message) -> Generator[Link, None, None]:
-    """Publishes ``link_state`` on the way. Raises Disconnected, or Failed if the broker refuses the bridge."""
+def connect(site: Site, on_packet: OnPacket, announce: Callable[[Connection], None]) -> Generator[Link, None, None]:
+    """``announce`` gets the session before the fetch. Raises Disconnected, or Failed if the broker refuses."""
     with contextlib.closing(Connection(site.settings, site.client_id, on_packet)) as session:
         _resume(site, session)
-        packet_id, packet = session.encode(link_state)
-        session.write([packet])
-        if (refusal := session.refusal(packet_id)) is not None:
-            site.warnings.add(names.STATE_REFUSED, f"{names.shown(names.LINK)}: {refusal}")
+        announce(session)
 
         mirror = Mirror(site)
         with contextlib.closing(_open_observer(site, mirror)) as observer:

@@ -15,9 +15,6 @@ LINK = "dtt/link"
 SITES = "dtt/sites/"
 PROGRESS = "$dtt/progress/"
 
-#: The warning for a broker that refuses ``dtt/link`` or a site's state.
-STATE_REFUSED = "the broker refuses a topic of the bridge itself"
-
 #: The nick of a bridge without ``--nick``.
 _DEFAULT_NICK = "mqtt"
 
