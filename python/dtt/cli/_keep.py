@@ -100,6 +100,8 @@ class Keeper:
         self.folder = Path(options.dir)
         #: Trouble of the command that runs this keeper. It is reported with that of the topics.
         self.problem: str | None = None
+        #: What the members see as this node's status while its log can be written.
+        self.status = ""
         self._options = options
         self._admins = admins
         self._unsaved_limits = limits
@@ -169,7 +171,7 @@ class Keeper:
                 refusals.append(_health.REMOVED in trouble or isinstance(entry.join_error, dtt.RefusedError))
             if entry.topic is not None:
                 # Other trouble would show paths to the members.
-                self._set_status(entry.topic, _health.LOG_FAILING if _health.LOG_FAILING in trouble else "")
+                self._set_status(entry.topic, _health.LOG_FAILING if _health.LOG_FAILING in trouble else self.status)
             if time.monotonic() - entry.tried_at < _health.LISTING_TIME and _health.NOT_LISTED in trouble:
                 continue
             if trouble != entry.told:

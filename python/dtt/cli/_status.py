@@ -30,9 +30,13 @@ def run(options: argparse.Namespace) -> int:
     topics = [Health(**fields) for fields in status["topics"]]
     if options.json:
         about = {"pid": holder.pid, "command": holder.command, "id": str(status["id"])}
+        if "bridge" in status:
+            about["bridge"] = status["bridge"]
         _content.write_json({**about, "topics": status["topics"]})
     else:
         print(printable(f"{holder} runs as {status['id']}"), *map(_line, topics), sep="\n", flush=True)
+        if "bridge" in status:
+            print(*map(printable, _bridge_lines(status["bridge"])), sep="\n", flush=True)
     if not topics:
         raise Failed(TROUBLE, "it is in no topic")
     return TROUBLE if any(health.trouble for health in topics) else 0
@@ -47,6 +51,19 @@ def _line(health: Health) -> str:
     if health.role is not None:
         facts.append(f"role: {health.role}")
     return "\t".join(map(printable, (health.name, "; ".join(health.trouble) or "ok", ", ".join(facts))))
+
+
+def _bridge_lines(bridge: dict[str, Any]) -> list[str]:
+    """The counts and warnings of ``dtt mqtt``."""
+    lines: list[str] = []
+    for direction in ("out", "in"):
+        counts = ", ".join(f"{count} {outcome}" for outcome, count in bridge[direction].items())
+        lines.append(f"messages {direction}: {counts}")
+
+    for warning in bridge["warnings"]:
+        when = f"count: {warning['count']}, last: {_age(warning['age'])} ago"
+        lines.append(f"warning: {warning['kind']}: {warning['detail']} ({when})")
+    return lines
 
 
 def _age(seconds: float) -> str:
