@@ -200,7 +200,7 @@ def lacks_mosquitto() -> str | None:
 
 
 def lacks_mqtt_lab() -> str | None:
-    return lacks_mosquitto() or missing("nft") or lacks_namespaces()
+    return lacks_mosquitto() or missing("nft") or lacks_namespaces() or lacks_history()
 
 
 def lacks_lab() -> str | None:
@@ -318,7 +318,13 @@ def languages() -> list[Suite]:
             probe=partial(missing, "redis-server"),
         ),
         python("mqtt/short", "tools/test/python mqtt", tools="mosquitto openssl", probe=lacks_mosquitto),
-        python("mqtt/long", "tools/test/python mqtt_long", tools="ip mosquitto nft openssl", probe=lacks_mqtt_lab),
+        python(
+            "mqtt/long",
+            "tools/test/python mqtt_long",
+            needs=("python/environment", "released/last/build"),
+            tools="go ip mochi mosquitto nft openssl",
+            probe=lacks_mqtt_lab,
+        ),
         *in_tiers("kotlin", "tools/test/kotlin", tools="javac mvn unzip", probe=partial(missing, "mvn", "javac")),
         # Its last step lets both languages meet.
         *in_tiers(
