@@ -239,6 +239,7 @@ class Holder:
             echo=served.echo,
             is_ending=lambda: self._stage is not Stage.SERVING,
             track=session.scope.track,
+            is_keeper=served.is_kept,
         )
         if host.topic.closed:
             with _job.reporting_removal(host.topic):
