@@ -9493,26 +9493,12 @@ data class Member (
 
 
 
-    // The local Rust `Eq` implementation - only `eq` is used.
-    override fun equals(other: Any?): Boolean {
-        if (other !is Member) return false
-        return FfiConverterBoolean.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_member_uniffi_trait_eq_eq(FfiConverterTypeMember.lower(this),
-
-        FfiConverterTypeMember.lower(`other`),_status)
-}
-    )
-    }
-    // The local Rust `Hash` implementation
-    override fun hashCode(): Int {
-        return FfiConverterULong.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_member_uniffi_trait_hash(FfiConverterTypeMember.lower(this),
-        _status)
-}
-    ).toInt()
-    }
+    override fun equals(other: Any?): Boolean = other is Member &&
+        id == other.id &&
+        nick == other.nick &&
+        status.contentEquals(other.status) &&
+        since == other.since
+    override fun hashCode(): Int = java.util.Objects.hash(id, nick, status.contentHashCode(), since)
 
     companion object
 }
@@ -9622,26 +9608,19 @@ data class Message (
 
 
 
-    // The local Rust `Eq` implementation - only `eq` is used.
-    override fun equals(other: Any?): Boolean {
-        if (other !is Message) return false
-        return FfiConverterBoolean.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_message_uniffi_trait_eq_eq(FfiConverterTypeMessage.lower(this),
-
-        FfiConverterTypeMessage.lower(`other`),_status)
-}
-    )
-    }
-    // The local Rust `Hash` implementation
-    override fun hashCode(): Int {
-        return FfiConverterULong.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_message_uniffi_trait_hash(FfiConverterTypeMessage.lower(this),
-        _status)
-}
-    ).toInt()
-    }
+    override fun equals(other: Any?): Boolean = other is Message &&
+        content.contentEquals(other.content) &&
+        author == other.author &&
+        session == other.session &&
+        number == other.number &&
+        sentAt == other.sentAt &&
+        signed == other.signed &&
+        replayed == other.replayed &&
+        deliveredFrom == other.deliveredFrom &&
+        scope == other.scope &&
+        cursor == other.cursor &&
+        late == other.late
+    override fun hashCode(): Int = java.util.Objects.hash(content.contentHashCode(), author, session, number, sentAt, signed, replayed, deliveredFrom, scope, cursor, late)
 
     @SinceKotlin("99.0") @JvmName("getSession") fun getSessionForJava(): Long? = session?.toLong()
     @SinceKotlin("99.0") @JvmName("getNumber") fun getNumberForJava(): Long? = number?.toLong()
@@ -9729,26 +9708,11 @@ data class MessageId (
 
 
 
-    // The local Rust `Eq` implementation - only `eq` is used.
-    override fun equals(other: Any?): Boolean {
-        if (other !is MessageId) return false
-        return FfiConverterBoolean.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_messageid_uniffi_trait_eq_eq(FfiConverterTypeMessageId.lower(this),
-
-        FfiConverterTypeMessageId.lower(`other`),_status)
-}
-    )
-    }
-    // The local Rust `Hash` implementation
-    override fun hashCode(): Int {
-        return FfiConverterULong.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_messageid_uniffi_trait_hash(FfiConverterTypeMessageId.lower(this),
-        _status)
-}
-    ).toInt()
-    }
+    override fun equals(other: Any?): Boolean = other is MessageId &&
+        author == other.author &&
+        session == other.session &&
+        number == other.number
+    override fun hashCode(): Int = java.util.Objects.hash(author, session, number)
 
     @SinceKotlin("99.0") @JvmName("getSession") fun getSessionForJava(): Long = session.toLong()
     @SinceKotlin("99.0") @JvmName("getNumber") fun getNumberForJava(): Long = number.toLong()
@@ -9906,15 +9870,7 @@ data class NodeAddress (
 
 
 
-    // The local Rust `Display`/`Debug` implementation.
-    override fun toString(): String {
-        return FfiConverterString.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(FfiConverterTypeNodeAddress.lower(this),
-        _status)
-}
-    )
-    }
+    override fun toString(): String = describe(this)
 
     companion object
 }
@@ -10189,15 +10145,7 @@ data class NodeId (
 
 
 
-    // The local Rust `Display`/`Debug` implementation.
-    override fun toString(): String {
-        return FfiConverterString.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_nodeid_uniffi_trait_display(FfiConverterTypeNodeId.lower(this),
-        _status)
-}
-    )
-    }
+    override fun toString(): String = hex
 
     @SinceKotlin("99.0") @JvmName("getBytes") fun getBytesForJava(): ByteArray = bytes
     @SinceKotlin("99.0") @JvmName("getShort") fun getShortForJava(): String = short
@@ -11062,15 +11010,7 @@ data class TopicId (
 
 
 
-    // The local Rust `Display`/`Debug` implementation.
-    override fun toString(): String {
-        return FfiConverterString.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_topicid_uniffi_trait_display(FfiConverterTypeTopicId.lower(this),
-        _status)
-}
-    )
-    }
+    override fun toString(): String = hex
 
     @SinceKotlin("99.0") @JvmName("getBytes") fun getBytesForJava(): ByteArray = bytes
 
@@ -11681,26 +11621,12 @@ data class Value @JvmOverloads constructor(
 
 
 
-    // The local Rust `Eq` implementation - only `eq` is used.
-    override fun equals(other: Any?): Boolean {
-        if (other !is Value) return false
-        return FfiConverterBoolean.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(FfiConverterTypeValue.lower(this),
-
-        FfiConverterTypeValue.lower(`other`),_status)
-}
-    )
-    }
-    // The local Rust `Hash` implementation
-    override fun hashCode(): Int {
-        return FfiConverterULong.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_value_uniffi_trait_hash(FfiConverterTypeValue.lower(this),
-        _status)
-}
-    ).toInt()
-    }
+    override fun equals(other: Any?): Boolean = other is Value &&
+        key == other.key &&
+        content.contentEquals(other.content) &&
+        author == other.author &&
+        sentAt == other.sentAt
+    override fun hashCode(): Int = java.util.Objects.hash(key, content.contentHashCode(), author, sentAt)
 
     @SinceKotlin("99.0") @JvmName("copy") fun copyForJava(key: String, content: ByteArray?, author: NodeId, sentAt: java.time.Instant): Value = Value(key, content, author, sentAt, replayed)
 
@@ -12905,15 +12831,7 @@ sealed class Relays {
     {
 
 
-    // The local Rust `Display`/`Debug` implementation.
-    override fun toString(): String {
-        return FfiConverterString.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_relays_uniffi_trait_display(FfiConverterTypeRelays.lower(this),
-        _status)
-}
-    )
-    }
+    override fun toString(): String = describe(this)
         companion object
     }
 
@@ -12923,15 +12841,7 @@ sealed class Relays {
 
 
 
-    // The local Rust `Display`/`Debug` implementation.
-    override fun toString(): String {
-        return FfiConverterString.lift(
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_relays_uniffi_trait_display(FfiConverterTypeRelays.lower(this),
-        _status)
-}
-    )
-    }
+    override fun toString(): String = describe(this)
 
     companion object
 }

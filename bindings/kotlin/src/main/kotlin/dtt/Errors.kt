@@ -30,10 +30,19 @@ public class DttException internal constructor(
 ) : DttFailure(message) {
     public constructor(kind: ErrorKind, message: String) : this(kind, message, kind.value.toInt(), false, false)
 
+    /** Makes an error with details, for an app's tests. With [isSystem], pass the kind `BIND`, as the library does. */
+    public constructor(
+        kind: ErrorKind,
+        message: String,
+        isSystem: Boolean = false,
+        isWritten: Boolean = false,
+        isLogLocked: Boolean = false,
+    ) : this(kind, message, if (isSystem) SYSTEM else kind.value.toInt(), isWritten, isLogLocked)
+
     /** Whether the disk has refused a read or a write, or the system has no thread left. The [kind] is `BIND` then, as for a socket. */
     public val isSystem: Boolean get() = code == SYSTEM
 
-    override fun toString(): String = "DttException(${if (isSystem) "SYSTEM" else errorKindName(kind)}): $message"
+    override fun toString(): String = "DttException(${if (isSystem) "SYSTEM" else kind.name}): $message"
 }
 
 private const val SYSTEM = 109

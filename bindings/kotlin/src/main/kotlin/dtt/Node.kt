@@ -23,7 +23,7 @@ import kotlin.time.Duration
  *
  * Any thread may call every function, and every `suspend` function may be cancelled. A topic stays open as long as its
  * node, even if the application has forgotten the topic. If it forgets the node, too, both close when the garbage
- * collector finds them, unless the application still has a topic, a queue of events or a listener of the node. A process
+ * collector finds them, unless the application still has a topic, a queue, a listener or a request handler. A process
  * can end without closing its nodes. Peers then notice it within about half a minute. If the nodes are closed, peers
  * notice it at once.
  */
@@ -241,7 +241,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
 
     private fun opened(topic: RawTopic, cancelAbandoned: Boolean, onRequest: (suspend (Request) -> ByteArray)?): Topic {
         try {
-            if (onRequest != null) answerAll(topic.requests(), cancelAbandoned, onRequest)
+            if (onRequest != null) answerAll(topic, cancelAbandoned, onRequest)
         } catch (error: RawException) {
             // Only this handle is released: the program may have others.
             topic.destroy()

@@ -4,11 +4,13 @@ import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineName
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.Job
 import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.cancel
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.launch
+import java.util.concurrent.ConcurrentHashMap
 import kotlin.time.Duration.Companion.milliseconds
 
 /** How often the request of a handler that may be canceled is checked. */
@@ -20,7 +22,7 @@ private val CANCEL_INTERVAL = 100.milliseconds
  * @property author the member that asks, as its connection proves
  * @property content what it asks
  */
-public class Request internal constructor(public val author: NodeId, public val content: ByteArray) {
+public class Request(public val author: NodeId, public val content: ByteArray) {
     /** The request as text. */
     public val text: String get() = content.decodeToString()
 }
@@ -31,7 +33,7 @@ public class Request internal constructor(public val author: NodeId, public val 
  * @property member the member that answered, as its connection proves
  * @property content what its handler returned
  */
-public class MemberResponse internal constructor(public val member: NodeId, public val content: ByteArray) {
+public class MemberResponse(public val member: NodeId, public val content: ByteArray) {
     /** The response as text. */
     public val text: String get() = content.decodeToString()
 }
@@ -44,7 +46,7 @@ public class HandlerBusyException : RuntimeException("the handler is busy")
  *
  * @property failure why
  */
-public class RequestException internal constructor(
+public class RequestException(
     public val failure: RequestFailure,
     message: String,
     override val refusal: String?,
@@ -57,8 +59,12 @@ public class RequestException internal constructor(
     override fun toString(): String = "RequestException($failure): $message"
 }
 
+/** The topic of each running handler. Without this reference, the garbage collector would close a topic that only answers requests. */
+private val answeringTopics = ConcurrentHashMap<Job, RawTopic>()
+
 /** Answers the requests of a topic's members, each in a coroutine of its own, until the result is closed. */
-internal fun answerAll(requests: RawRequests, cancelAbandoned: Boolean, handler: suspend (Request) -> ByteArray): AutoCloseable {
+internal fun answerAll(topic: RawTopic, cancelAbandoned: Boolean, handler: suspend (Request) -> ByteArray): AutoCloseable {
+    val requests = topic.requests()
     // Nothing is thrown out of these coroutines, so one that fails ends no other.
     val scope = CoroutineScope(SupervisorJob() + Dispatchers.Default + CoroutineName("dtt requests"))
     val taking = scope.launch {
@@ -67,11 +73,13 @@ internal fun answerAll(requests: RawRequests, cancelAbandoned: Boolean, handler:
                 val request = native { requests.next(null) } ?: break
                 scope.launch { request.use { answer(it, cancelAbandoned, handler) } }
             }
-        } catch (defect: DttException) {
+        } catch (defect: DttFailure) {
             // Nobody can be told. Members learn that nobody answers.
             requests.stop()
         }
     }
+    answeringTopics[taking] = topic
+    taking.invokeOnCompletion { answeringTopics.remove(taking) }
     return AutoCloseable {
         requests.stop()
         taking.cancel()

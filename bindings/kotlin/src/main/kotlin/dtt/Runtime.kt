@@ -2,6 +2,8 @@ package dtt
 
 import com.sun.jna.CallbackThreadInitializer
 import com.sun.jna.Native
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.withContext
 
 /**
  * When a waiting call is done, a thread of the native library calls into the JVM. By default, JNA attaches the thread
@@ -12,8 +14,13 @@ private val attachOnce: Unit by lazy {
     Native.setCallbackThreadInitializer(uniffiRustFutureContinuationCallbackImpl, threads)
 }
 
-/** What has to be done before the first node starts. */
-internal fun prepare() {
+/**
+ * Loads the native library, unless it is loaded. Every suspending call that can be a program's first call begins with this one.
+ * Loading takes hundreds of milliseconds, and on Android the caller is usually on the main thread.
+ */
+internal suspend fun prepare(): Unit = withContext(Dispatchers.IO) {
+    // Any call loads the library, and lets JNA analyze the structures that all calls use.
+    libraryVersion()
     attachOnce
     Android.install()
 }

@@ -34,8 +34,10 @@ public class Testnet private constructor(private val raw: RawTestnet) : AutoClos
          *
          * @throws DttException `INVALID_ARGUMENT`, `BIND`
          */
-        public suspend fun start(nodes: Int = 16): Testnet =
-            native { Testnet(RawTestnet.start(nodes.coerceAtLeast(0).toUInt(), null)) }
+        public suspend fun start(nodes: Int = 16): Testnet {
+            prepare()
+            return native { Testnet(RawTestnet.start(nodes.coerceAtLeast(0).toUInt(), null)) }
+        }
 
         /** For Java: starts a testnet. */
         @SinceKotlin("99.0") @JvmStatic @JvmName("start") @JvmOverloads

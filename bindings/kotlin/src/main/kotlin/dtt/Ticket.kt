@@ -44,8 +44,10 @@ public class Ticket internal constructor(public val text: String) {
          *
          * @throws DttException `INVALID_ARGUMENT` if the name has more than 255 bytes in UTF-8, or control characters
          */
-        public suspend fun ofSecret(name: String, secret: String): Ticket =
-            native { ticketOfSecret(wellFormed("name", name), utf8("secret", secret), null) }
+        public suspend fun ofSecret(name: String, secret: String): Ticket {
+            prepare()
+            return native { ticketOfSecret(wellFormed("name", name), utf8("secret", secret), null) }
+        }
 
         /** For Java: the ticket of the topic with this name and secret. */
         @SinceKotlin("99.0") @JvmStatic @JvmName("ofSecret")

@@ -173,7 +173,7 @@ public class Topic internal constructor(
      *
      * Another call replaces this function. Closing the result ends it: from then on, members that ask get `UNSUPPORTED`, and answers
      * that have begun go on. At most 64 requests of one member and 512 in all are open at once, and at most 256 and 1,024 calls run,
-     * abandoned or not. A member that asks for more gets `BUSY`.
+     * abandoned or not. A member that asks for more gets `BUSY`. Until the function is ended, it keeps the topic and its node open.
      *
      * @throws DttException `CLOSED`, and `INVALID_ARGUMENT` on a topic of protocol version 1
      */
@@ -184,7 +184,7 @@ public class Topic internal constructor(
      * canceled or gone, or the topic is closed. Otherwise it runs to its end, as with the other [onRequest].
      */
     public fun onRequest(cancelAbandoned: Boolean, answer: suspend (Request) -> ByteArray): AutoCloseable =
-        answerAll(native { raw.requests() }, cancelAbandoned, answer)
+        native { answerAll(raw, cancelAbandoned, answer) }
 
     /**
      * The members that are there now, neighbors or not, without this node. The first call takes 2 s at most.

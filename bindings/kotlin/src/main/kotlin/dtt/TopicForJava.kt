@@ -2,7 +2,6 @@
 
 package dtt
 
-import kotlinx.coroutines.launch
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
@@ -205,13 +204,19 @@ public sealed class TopicForJava {
 
     /**
      * Tells who comes, changes and goes, beginning with those who are there, until the topic or the result is closed. One call comes
-     * at a time. What it throws goes to the thread's handler of uncaught exceptions, and the next change comes all the same.
+     * at a time. It is no error if the topic is closed already, or this node was removed.
+     *
+     * If the consumer throws, the next change comes all the same. An exception that a [DttFailure] has caused is printed to
+     * `System.err`, and any other goes to the thread's handler of uncaught exceptions.
+     *
+     * On a topic of protocol version 1, the call throws a [DttException] with `INVALID_ARGUMENT`, which it does not declare.
      */
     @SinceKotlin("99.0") @JvmName("onMemberChange")
     public fun onMemberChangeForJava(consumer: Consumer<MemberChange>): AutoCloseable {
-        val telling = javaScope.launch {
-            topic.memberChanges().collect { change -> reported { consumer.accept(change) } }
+        if (topic.protocol == ProtocolVersion.V1) {
+            throw DttException(ErrorKind.INVALID_ARGUMENT, "protocol: v1 is given, and presence needs v2")
         }
+        val telling = launchListener(consumer) { deliver -> topic.memberChanges().collect { deliver(it) } }
         return AutoCloseable { telling.cancel() }
     }
 
@@ -259,8 +264,8 @@ public sealed class TopicForJava {
      * In a filter, `+` matches one level of a key, and a final `#` zero or more.
      *
      * The call returns at once. The consumer gets the values that this node has now, and then each change, this node's
-     * own too, until the topic or the result is closed. One call comes at a time, and it may block. What it throws goes
-     * to the thread's handler of uncaught exceptions.
+     * own too, until the topic or the result is closed. One call comes at a time, and it may block. What it throws is
+     * handled as in `onMemberChange`.
      *
      * A slow reader skips intermediate values of a key, and always gets the latest. To wait until the node has the
      * other members' values, use `values`. See [Topic.watch] for the details.
@@ -269,13 +274,13 @@ public sealed class TopicForJava {
      * - `INVALID_ARGUMENT`: the filter is invalid, or `values.keys` excludes every key that it could match.
      * - `CLOSED`: the topic is closed.
      *
-     * It throws a [RequestException] for:
+     * It throws an undeclared [RequestException], which `catch (DttFailure failure)` catches, for:
      * - `REFUSED`: this node was removed from the managed topic.
      */
     @SinceKotlin("99.0") @JvmName("watch") @Throws(DttException::class)
     public fun watchForJava(filter: String, consumer: Consumer<Value>): AutoCloseable {
         val watch = topic.openWatch(filter)
-        val telling = javaScope.launch { follow(watch) { value -> reported { consumer.accept(value) } } }
+        val telling = launchListener(consumer) { deliver -> follow(watch) { deliver(it) } }
         // A job that is canceled before it has begun releases nothing.
         telling.invokeOnCompletion { watch.close() }
         return AutoCloseable { telling.cancel() }
@@ -343,14 +348,5 @@ public sealed class TopicForJava {
 
     private companion object {
         val REQUEST: Duration = Duration.ofSeconds(30)
-    }
-}
-
-private inline fun reported(call: () -> Unit) {
-    try {
-        call()
-    } catch (thrown: Throwable) {
-        val thread = Thread.currentThread()
-        thread.uncaughtExceptionHandler.uncaughtException(thread, thrown)
     }
 }
