@@ -31,10 +31,20 @@ public struct DttError: DttFailure, LocalizedError, CustomStringConvertible, Has
     public let isLogLocked: Bool
 
     /// Whether the disk has refused a read or a write, or the system has no thread left. The ``kind`` is `bind` then, as for a socket.
-    public var isSystem: Bool { code == 109 }
+    public var isSystem: Bool { code == systemCode }
     public var errorDescription: String? { message }
     public var description: String { "DttError(\(isSystem ? "SYSTEM" : errorKindName(kind: kind))): \(message)" }
 }
+
+extension DttError {
+    /// Makes an error, for an app's tests and previews. With `isSystem`, pass the kind `bind`, as the library does.
+    public init(kind: ErrorKind, message: String, isSystem: Bool = false, isWritten: Bool = false, isLogLocked: Bool = false) {
+        let code = isSystem ? systemCode : Int(kind.rawValue)
+        self.init(kind: kind, message: message, code: code, isWritten: isWritten, isLogLocked: isLogLocked)
+    }
+}
+
+private let systemCode = 109
 
 /// A member did not answer a request, or a managed topic or the table of values does not allow a call.
 public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible, Hashable, Sendable {
@@ -43,6 +53,13 @@ public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible,
     /// What went wrong. If the member refuses the request, the text has its reason.
     public let message: String
     public let refusal: String?
+
+    /// Makes an error, for an app's tests and previews.
+    public init(failure: RequestFailure, message: String, refusal: String? = nil) {
+        self.failure = failure
+        self.message = message
+        self.refusal = refusal
+    }
 
     /// The number of ``failure``, the same in every language.
     public var code: Int { Int(failure.rawValue) }

@@ -15,14 +15,17 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// nil if the topic was closed already.
     private let raw: RawEvents?
-    // Guards the three properties below.
+    // Guards the four properties below.
     private let lock = NSLock()
+    /// Keeps the topic's node followed by `followLifecycle`, until the queue ends.
+    private var topic: Topic?
     private var taken: [Event] = []
     private var next = 0
     /// Of each `missed` that is left in `taken`.
     private var missedSessions: ArraySlice<UInt64> = []
 
-    init(_ raw: RawEvents?) {
+    init(_ raw: RawEvents?, of topic: Topic) {
+        self.topic = topic
         self.raw = raw
     }
 
@@ -36,7 +39,10 @@ public final class Events: AsyncSequence, @unchecked Sendable {
         while !Task.isCancelled {
             if let event = take() { return event }
             do {
-                if try await !native({ try await raw.ready(cancel: $0) }) { return take() }
+                if try await !native({ try await raw.ready(cancel: $0) }) {
+                    lock.withLock { topic = nil }
+                    return take()
+                }
             } catch is CancellationError {
                 return nil
             }
@@ -77,6 +83,7 @@ public final class Events: AsyncSequence, @unchecked Sendable {
         lock.lock()
         defer { lock.unlock() }
         (taken, next) = ([], 0)
+        topic = nil
     }
 
     public func makeAsyncIterator() -> Iterator {

@@ -63,6 +63,11 @@ extension TopicId {
     }
 }
 
+extension Value {
+    /// The value as text; nil if the key was deleted.
+    public var text: String? { content.map { String(decoding: $0, as: UTF8.self) } }
+}
+
 extension Message {
     /// The message as text.
     public var text: String { String(decoding: content, as: UTF8.self) }

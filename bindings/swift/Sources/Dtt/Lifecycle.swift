@@ -5,7 +5,7 @@ import Dispatch
 
     extension Node {
         /// From now on, the node syncs for up to 3 s and is suspended when the app enters the background, and resumes when the app
-        /// returns. This does not keep the node alive.
+        /// returns. That lasts as long as the node is open, even if the app keeps only a topic. It does not keep the node open.
         @available(iOSApplicationExtension, unavailable)
         @MainActor public func followLifecycle() {
             let app = UIApplication.shared

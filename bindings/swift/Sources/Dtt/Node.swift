@@ -15,11 +15,16 @@ import Foundation
 /// ```
 ///
 /// Any task or thread may call everything, and a call that waits ends when its task is cancelled. A node closes in the
-/// background when the last reference to it, its topics and their queues of events is gone, and nobody listens. A
-/// process can end without closing its nodes. Peers then notice it within about half a minute. If the nodes are closed,
+/// background when the last reference to it, its topics and their queues of events is gone, and no listener or
+/// request handler runs. A node keeps its topics with a log open, but no other topic.
+///
+/// A process can end without closing its nodes. Peers then notice it within about half a minute. If the nodes are closed,
 /// peers notice it at once.
 public final class Node: Sendable {
     private let raw: RawNode
+    /// A topic with a log serves other members even if the app never uses it again, so it stays open as long as its node.
+    private let topicsWithLogs = Locked<[TopicId: RawTopic]>([:])
+    private let logsByDefault: Bool
     /// The node's id: its public key.
     public let id: NodeId
 
@@ -29,6 +34,7 @@ public final class Node: Sendable {
     public init(_ config: NodeConfig = NodeConfig()) async throws {
         raw = try await native { try await RawNode.spawn(config: config, cancel: $0) }
         id = raw.id()
+        logsByDefault = config.topics?.log?.path != nil
     }
 
     /// Whether the node has been closed.
@@ -157,15 +163,25 @@ public final class Node: Sendable {
         _ timeout: Duration?, _ config: TopicConfig?, _ rotation: (any SecretRotation)?, _ nick: String?, _ status: Data?,
         _ join: @Sendable (RawJoinOptions, RawCancel) async throws -> RawTopic
     ) async throws -> Topic {
-        Topic(
-            try await native {
-                // A rotation keeps its address as long as a topic uses it.
-                let number = rotation.map { UInt64(UInt(bitPattern: ObjectIdentifier($0))) }
-                let options = RawJoinOptions(
-                    timeout: timeout, config: config, rotation: rotation.map(GuardedRotation.init), rotationNumber: number ?? 0,
-                    nick: nick, status: status)
-                return try await join(options, $0)
-            })
+        let topic = try await native {
+            // A rotation keeps its address as long as a topic uses it.
+            let number = rotation.map { UInt64(UInt(bitPattern: ObjectIdentifier($0))) }
+            let options = RawJoinOptions(
+                timeout: timeout, config: config, rotation: rotation.map(GuardedRotation.init), rotationNumber: number ?? 0,
+                nick: nick, status: status)
+            return try await join(options, $0)
+        }
+        let hasLog = logsByDefault || config?.log?.path != nil
+        if hasLog { topicsWithLogs.update { $0[topic.id()] = topic } }
+        return Topic(topic, of: self)
+    }
+
+    /// Releases a topic that is being closed.
+    func forget(_ topic: RawTopic) {
+        let id = topic.id()
+        topicsWithLogs.update { topics in
+            if topics[id] === topic { topics[id] = nil }
+        }
     }
 
     /// How the node reaches a peer now, such as a neighbor. Nil if it has no connection to it.

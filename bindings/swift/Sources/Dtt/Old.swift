@@ -9,6 +9,9 @@ extension Node {
     /// Old: see `close()`.
     public func shutdown() async throws { try await close() }
     /// Old: see ``closeInBackground()``.
+    ///
+    /// It does not wait, so a log may still be locked afterward. In top-level code, as in `main.swift`, the compiler picks this overload
+    /// even after `try await`. To wait, call `close()` inside an `async` function, such as the `main` of a `@main` type.
     public func close() { closeInBackground() }
 }
 
@@ -16,6 +19,9 @@ extension Topic {
     /// Old: see `close()`.
     public func leave() async throws { try await close() }
     /// Old: see ``closeInBackground()``.
+    ///
+    /// It does not wait, so a log may still be locked afterward. In top-level code, as in `main.swift`, the compiler picks this overload
+    /// even after `try await`. To wait, call `close()` inside an `async` function, such as the `main` of a `@main` type.
     public func close() { closeInBackground() }
 }
 

@@ -12,3 +12,18 @@ extension NodeConfig {
         try native { try rawNodeConfigWithOptions(config: self, text: text) }
     }
 }
+
+extension TopicConfig {
+    /// Returns these options with some changed by a text: `key=value` with commas between them, as in `"delivery.history=20,log.keep=1h"`.
+    ///
+    /// - Throws: ``DttError`` of the kind `invalidArgument`, also for an option that only a node has.
+    public func withOptions(_ text: String) throws -> TopicConfig {
+        let changed = try NodeConfig(topics: self).withOptions(text)
+        for case (let name?, let value) in Mirror(reflecting: changed).children where name != "topics" {
+            // Every option is an `Optional`, whose mirror has a child unless it is nil.
+            if Mirror(reflecting: value).children.isEmpty { continue }
+            throw DttError(kind: .invalidArgument, message: "\(name): it is an option of a node, so set it in NodeConfig")
+        }
+        return changed.topics ?? TopicConfig()
+    }
+}

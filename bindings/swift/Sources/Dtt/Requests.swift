@@ -8,6 +8,12 @@ public struct Request: Hashable, Sendable {
     /// What it asks.
     public let content: Data
 
+    /// Makes a request, with which an app's test can call its handler.
+    public init(author: NodeId, content: Data) {
+        self.author = author
+        self.content = content
+    }
+
     /// The request as text.
     public var text: String { String(decoding: content, as: UTF8.self) }
 }
@@ -19,6 +25,12 @@ public struct MemberResponse: Hashable, Sendable {
     /// What its handler returned.
     public let content: Data
 
+    /// Makes a response, for an app's tests and previews.
+    public init(member: NodeId, content: Data) {
+        self.member = member
+        self.content = content
+    }
+
     /// The response as text.
     public var text: String { String(decoding: content, as: UTF8.self) }
 }
@@ -28,18 +40,20 @@ public struct HandlerBusyError: Error {
     public init() {}
 }
 
-/// A function that answers requests. It goes on even if this object is gone.
+/// A function that answers requests. It goes on, and keeps its topic open, even if this object is gone.
 public final class Answering: Sendable {
     private let requests: RawRequests
     private let taking: Task<Void, Never>
 
     /// Each request has a task of its own.
-    init(_ requests: RawRequests, _ cancelAbandoned: Bool, _ answer: @escaping @Sendable (Request) async throws -> Data) {
+    init(_ requests: RawRequests, of topic: Topic, _ cancelAbandoned: Bool, _ answer: @escaping @Sendable (Request) async throws -> Data) {
         self.requests = requests
         taking = Task.detached {
             while let request = try? await native({ try await requests.next(cancel: $0) }) {
                 Task.detached {
                     if cancelAbandoned { await replyWhileOpen(to: request, answer) } else { await reply(to: request, answer) }
+                    // Both tasks capture the topic, since the native queue of requests does not keep it open.
+                    withExtendedLifetime(topic) {}
                 }
             }
         }

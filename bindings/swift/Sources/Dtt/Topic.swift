@@ -9,6 +9,9 @@ import Foundation
 /// neighbor.
 public final class Topic: Sendable {
     private let raw: RawTopic
+    /// An open topic keeps the native node running, so it also keeps the object that `followLifecycle` refers to weakly. For the same
+    /// reason, whatever keeps the native topic open refers to this `Topic`. It is nil once the topic is closed.
+    private let node: Locked<Node?>
     /// The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it.
     public let id: TopicId
     /// The version of the protocol that the topic speaks: `v2` by default.
@@ -17,8 +20,9 @@ public final class Topic: Sendable {
     /// default. On a topic of protocol version 1 it is what one gossip message carries, 4,057 by default.
     public let maxMessageSize: Int
 
-    init(_ raw: RawTopic) {
+    init(_ raw: RawTopic, of node: Node) {
         self.raw = raw
+        self.node = Locked(node)
         id = raw.id()
         self.protocol = raw.protocol()
         maxMessageSize = Int(raw.maxMessageSize())
@@ -47,7 +51,7 @@ public final class Topic: Sendable {
     ///
     /// A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`. To
     /// resume after a restart, use ``events(after:)``.
-    public var events: Events { Events(try? raw.subscribe()) }
+    public var events: Events { Events(try? raw.subscribe(), of: self) }
 
     /// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
     ///
@@ -65,13 +69,13 @@ public final class Topic: Sendable {
     ///   - `invalidArgument`: the topic has no log (`log.path`).
     ///   - `closed`: the topic is closed.
     public func events(after cursor: UInt64) throws -> Events {
-        Events(try native { try raw.subscribeAfter(cursor: cursor) })
+        Events(try native { try raw.subscribeAfter(cursor: cursor) }, of: self)
     }
 
     /// Like ``events(after:)``, but the iteration ends behind what the log has now. It waits for no other member. Its events are
     /// `received`, `missed`, and `lagged` if the cursor is not one of this log or a part of the log cannot be read.
     public func stored(after cursor: UInt64) throws -> Events {
-        Events(try native { try raw.storedAfter(cursor: cursor) })
+        Events(try native { try raw.storedAfter(cursor: cursor) }, of: self)
     }
 
     /// A page of the topic's log: its last `count` entries before a cursor, the oldest first. nil gives the last page. The cursor of a
@@ -90,7 +94,7 @@ public final class Topic: Sendable {
     }
 
     private func queue(before cursor: UInt64?, count: UInt64) throws -> Events {
-        Events(try native { try raw.storedBefore(cursor: cursor, count: count) })
+        Events(try native { try raw.storedBefore(cursor: cursor, count: count) }, of: self)
     }
 
     /// Waits until all that is in the topic's log survives a loss of power.
@@ -260,6 +264,8 @@ public final class Topic: Sendable {
     /// member and 512 in all are open at once, and at most 256 and 1,024 calls run, abandoned or not. A member that asks for more gets
     /// `busy`.
     ///
+    /// The function keeps the topic and its node open, until it is stopped or one of them is closed.
+    ///
     /// With `cancelAbandoned`, the function's task is canceled when nobody waits for its answer anymore: the member has timed out,
     /// canceled or gone, or the topic is closed. Otherwise it runs to its end.
     ///
@@ -268,7 +274,7 @@ public final class Topic: Sendable {
     public func onRequest(
         cancelAbandoned: Bool = false, _ answer: @escaping @Sendable (Request) async throws -> Data
     ) throws -> Answering {
-        Answering(try native { try raw.requests() }, cancelAbandoned, answer)
+        Answering(try native { try raw.requests() }, of: self, cancelAbandoned, answer)
     }
 
     /// The members that are there now, neighbors or not, without this node. The first call takes 2 s at most.
@@ -285,6 +291,7 @@ public final class Topic: Sendable {
     public var memberChanges: AsyncThrowingStream<MemberChange, any Error> {
         AsyncThrowingStream { [raw] stream in
             let reading = Task.detached {
+                defer { withExtendedLifetime(self) {} }
                 do {
                     let changes = try await native { try await raw.memberChanges(cancel: $0) }
                     while let change = try await native({ try await changes.next(cancel: $0) }) { stream.yield(change) }
@@ -378,6 +385,7 @@ public final class Topic: Sendable {
         let watch = try native { try raw.watch(filter: filter) }
         // It has no buffer, which would grow with every change while the reader is slow.
         return AsyncThrowingStream(unfolding: {
+            defer { withExtendedLifetime(self) {} }
             do {
                 return try await native { try await watch.next(cancel: $0) }
             } catch is CancellationError {
@@ -500,7 +508,7 @@ public final class Topic: Sendable {
     /// - Throws: ``DttError`` of the kind `closed`.
     @discardableResult
     public func listen(_ listener: any EventListener) throws -> Listening {
-        Listening(try native { try raw.listen(listener: listener) })
+        Listening(try native { try raw.listen(listener: TopicListener(listener, of: self)) })
     }
 
     /// Calls a function for each event, one at a time and in order. Errors that it throws go to the log, which is off
@@ -520,12 +528,21 @@ public final class Topic: Sendable {
     ///
     /// - Throws: ``DttError`` if the disk has refused the rest of the log. The topic is closed all the same.
     public func close() async throws {
+        defer { releaseNode() }
         try await native { [raw] in try await raw.close(cancel: $0) }
     }
 
     /// Closes in the background, and never waits: see `close()`.
     public func closeInBackground() {
         raw.beginClose()
+        releaseNode()
+    }
+
+    private func releaseNode() {
+        node.update { node in
+            node?.forget(raw)
+            node = nil
+        }
     }
 }
 
@@ -541,6 +558,25 @@ public final class Listening: Sendable {
     /// inside the listener.
     public func stop() {
         raw.stop()
+    }
+}
+
+/// Refers to the topic for as long as the native library has the listener.
+private final class TopicListener: EventListener {
+    private let listener: any EventListener
+    private let topic: Topic
+
+    init(_ listener: any EventListener, of topic: Topic) {
+        self.listener = listener
+        self.topic = topic
+    }
+
+    func onEvent(event: Event) throws {
+        try listener.onEvent(event: event)
+    }
+
+    func onEnd() throws {
+        try listener.onEnd()
     }
 }
 

@@ -14,7 +14,7 @@ import Testing
             let node = try await node()
             let topic = try await node.join(ticket)
             let events = topic.events
-            try topic.onRequest { $0.content }
+            let answering = try topic.onRequest { $0.content }
             try await topic.joined(within: .seconds(120))
             let answer = try await topic.request(standing.id, "\(n)", within: .seconds(120))
             #expect(answer == Data("\(n)".utf8))
@@ -22,7 +22,12 @@ import Testing
             let listening = try topic.listen { _ in }
             if n % 3 == 0 { try await topic.close() }
             // Every fourth is closed by nobody: its last reference goes.
-            if n % 4 == 0 { listening.stop() } else { try await node.close() }
+            if n % 4 == 0 {
+                listening.stop()
+                answering.stop()
+            } else {
+                try await node.close()
+            }
             #expect(events.tryNext() != nil)
         }
         for n in 0..<10 { try await cycle(n) }

@@ -290,10 +290,10 @@ public struct TeamError: LocalizedError {
     private func connect(key: SecretKey, ticket: Ticket, prepare: @MainActor @Sendable (Topic) async throws -> Void) async throws {
         var config = config
         config.secretKey = key
-        config.stateDir = folder.appendingPathComponent("state").path
+        config = try config.withPaths(stateDir: folder.appendingPathComponent("state"))
         let node = try await Node(config)
         do {
-            let log = LogConfig(path: folder.appendingPathComponent("team.log").path)
+            let log = try LogConfig(path: folder.appendingPathComponent("team.log"))
             let topic = try await node.join(ticket, config: TopicConfig(log: log))
             var opened = TeamState(.member)
             opened.me = node.id
@@ -326,7 +326,7 @@ public struct TeamError: LocalizedError {
         }
         let title = observer { [self] in
             for try await value in try topic.watch(Self.titleKey) {
-                state.title = value.content.map { String(decoding: $0, as: UTF8.self) }
+                state.title = value.text
             }
         }
         let members = observer { [self] in

@@ -1,0 +1,15 @@
+import Foundation
+
+/// A value that several threads change. The standard library's `Mutex` needs iOS 18.
+final class Locked<Content: Sendable>: @unchecked Sendable {
+    private let lock: NSLock = NSLock()
+    private var content: Content
+
+    init(_ content: Content) {
+        self.content = content
+    }
+
+    func update(_ change: (inout Content) -> Void) {
+        lock.withLock { change(&content) }
+    }
+}
