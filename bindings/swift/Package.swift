@@ -1,12 +1,16 @@
 // swift-tools-version: 6.0
-import Foundation
 import PackageDescription
 
-// The native library comes from the XCFramework that tools/dist/xcframework puts here, and where there is none it is found by the
-// linker's path: `swift build -Xlinker -L...`.
-let framework = "CDtt.xcframework"
-let isThere = FileManager.default.fileExists(atPath: Context.packageDirectory + "/" + framework)
-let native: Target = isThere ? .binaryTarget(name: "CDtt", path: framework) : .systemLibrary(name: "CDtt")
+// This package has the tests. A new app should depend on the repository's root, since SwiftPM names this package "swift", after its folder.
+//
+// On a Mac, the native library comes from the XCFramework that tools/dist/xcframework puts here. Elsewhere it is found by the linker's
+// path: `swift build -Xlinker -L...`. SwiftPM caches the result of a manifest, so this choice must not depend on which files exist.
+#if os(macOS)
+    let isMac = true
+#else
+    let isMac = false
+#endif
+let native: Target = isMac ? .binaryTarget(name: "CDtt", path: "CDtt.xcframework") : .systemLibrary(name: "CDtt")
 // What the App Store wants to know about the library. Apple's systems alone need it.
 let privacy = "PrivacyInfo.xcprivacy"
 
@@ -24,7 +28,7 @@ let package = Package(
                 .linkedFramework($0, .when(platforms: [.macOS, .iOS]))
             }),
         .target(
-            name: "Dtt", dependencies: ["DttGenerated"], exclude: isThere ? [] : [privacy], resources: isThere ? [.copy(privacy)] : []),
+            name: "Dtt", dependencies: ["DttGenerated"], exclude: isMac ? [] : [privacy], resources: isMac ? [.copy(privacy)] : []),
         .testTarget(name: "DttTests", dependencies: ["Dtt"]),
     ],
     swiftLanguageModes: [.v6]

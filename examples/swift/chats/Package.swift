@@ -1,13 +1,12 @@
 // swift-tools-version: 6.0
 import PackageDescription
 
-// A package that is given by its path has the name of its folder.
-let dtt: Target.Dependency = .product(name: "Dtt", package: "swift")
+let dtt: Target.Dependency = .product(name: "Dtt", package: "Dtt")
 
 let package = Package(
     name: "DttExamples",
     platforms: [.macOS(.v13)],
-    dependencies: [.package(path: "../../../bindings/swift")],
+    dependencies: [.package(name: "Dtt", path: "../../..")],
     targets: [
         .executableTarget(name: "Chat", dependencies: [dtt]),
         .executableTarget(name: "DemoPeer", dependencies: [dtt]),

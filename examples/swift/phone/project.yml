@@ -5,8 +5,7 @@ options:
   deploymentTarget:
     iOS: "16.0"
 packages:
-  Dtt:
-    path: ../../../bindings/swift
+  # It brings Dtt with it, whose path only Package.swift has.
   TeamModel:
     path: .
 targets:
@@ -15,7 +14,6 @@ targets:
     platform: iOS
     sources: [App]
     dependencies:
-      - package: Dtt
       - package: TeamModel
     settings:
       base:
