@@ -173,6 +173,29 @@ static void nothing_is_left_behind(void) {
     dtt_testnet_free(testnet);
 }
 
+static void refuse_request(void *userdata, dtt_request_t *request) {
+    (void)userdata;
+    dtt_request_free(request);
+}
+
+/* C's row of the table in docs/concepts/topics.md. The handler's destructor tells when the topic has closed. */
+static void a_topic_and_a_queue_keep_open_and_a_handler_does_not(void) {
+    pair_t pair = new_pair_with("pair", "close_timeout=2s");
+    atomic_int ended = 0;
+    OK(dtt_topic_on_request(pair.topic[1], refuse_request, &ended, on_end, &error));
+    dtt_node_free(pair.node[1]);
+    dtt_events_t *events = subscribe(pair.topic[1]);
+    dtt_topic_free(pair.topic[1]);
+    say(pair.topic[0], "still open");
+    hear(events, "still open");
+    CHECK(atomic_load(&ended) == 0);
+    dtt_events_free(events);
+    wait_for(&ended, 1);
+    dtt_topic_free(pair.topic[0]);
+    dtt_node_free(pair.node[0]);
+    dtt_testnet_free(pair.testnet);
+}
+
 static dtt_join_options_t *rotated;
 static atomic_int rotations_ended;
 
@@ -199,6 +222,7 @@ static void destructors_hold_no_lock(void) {
 int main(void) {
     destructors_hold_no_lock();
     nothing_is_left_behind();
+    a_topic_and_a_queue_keep_open_and_a_handler_does_not();
     for (int what = 0; what < 3; what++) {
         close_wakes(what);
         the_queued_is_kept(what);
