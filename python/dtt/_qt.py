@@ -7,7 +7,6 @@ process. The nodes close later, so the program's exit handlers can still publish
 from __future__ import annotations
 
 import atexit
-import functools
 import sys
 import threading
 import time
@@ -21,12 +20,17 @@ _POLL_INTERVAL = 0.005
 
 #: The subscriptions and requests for which a function of the program is running.
 _running: set[object] = set()
+_is_exit_watched = False
 _are_calls_stopped = False
 
 
-@functools.cache
 def watch_exit() -> None:
     """A program may import Qt after it has subscribed, so only the exit can tell whether this is a Qt program."""
+    global _is_exit_watched
+    if _is_exit_watched:
+        return
+
+    _is_exit_watched = True
     if threading.main_thread().is_alive():
         _wait.after_threads(_stop_calls)
     else:
