@@ -85,6 +85,7 @@ class JoinArguments(Protocol):
 
     def begin(self, node: _dtt.Node, elapsed: float = 0.0) -> _dtt.Call[_dtt.Topic]: ...
     def key(self, topic: _dtt.Topic) -> Hashable: ...
+    def expected_key(self) -> Hashable | None: ...
 
 
 class Join:
@@ -107,9 +108,16 @@ class Join:
             try:
                 yield self._arguments.begin(node, self._elapsed)
             except ClosedError:
-                if not self._closed_keys:
+                if not self._was_closed_by_block():
                     raise
         self._elapsed = _clock.now() - self._began
+
+    def _was_closed_by_block(self) -> bool:
+        """An explicit close ends a waiting join, even if blocks have closed other topics meanwhile."""
+        if not self._closed_keys:
+            return False
+        key = self._arguments.expected_key()
+        return key is None or key in self._closed_keys
 
     def accept(self, handle: _dtt.Topic) -> None:
         # The engine's join has waited for a closing topic. So if an earlier attempt's handle is still open, that handle
@@ -133,7 +141,7 @@ class EndedHandle:
     )
 
     def __init__(self, handle: _dtt.Topic) -> None:
-        self._handle = handle
+        self.handle = handle
 
     def state(self) -> None:
         return None
@@ -143,7 +151,7 @@ class EndedHandle:
 
     def __getattr__(self, name: str) -> object:
         if name in self._STILL_WORKING:
-            return getattr(self._handle, name)
+            return getattr(self.handle, name)
         if name.startswith("_"):
             raise AttributeError(name)
         raise ClosedError("the topic is closed for this handle, whose `with` block has ended")

@@ -61,6 +61,40 @@ class _Source(Protocol[T]):
     def close(self) -> None: ...
 
 
+class LogQueue:
+    """A queue that follows a topic's log. It remembers its cursor, so that it can end after what the log holds."""
+
+    def __init__(self, topic: _dtt.Topic, cursor: int) -> None:
+        self._queue = topic.subscribe_after(cursor)
+        self._cursor = cursor
+
+    def take(self, into: collections.deque[Event], max: int, token: int | None = None) -> int | None:
+        # Other threads may empty `into` at once, so the cursor is read from a separate batch.
+        batch: collections.deque[Event] = collections.deque()
+        try:
+            return self._queue.take(batch, max, token)
+        finally:
+            # Ctrl-C must not lose the batch.
+            into.extend(batch)
+            for event in reversed(batch):
+                if isinstance(event, Received) and event.cursor is not None:
+                    self._cursor = event.cursor
+                    break
+
+    def disarm(self, token: int) -> None:
+        self._queue.disarm(token)
+
+    def close(self) -> None:
+        self._queue.close()
+
+    def stop_following(self, topic: _dtt.Topic) -> None:
+        """Ends the queue after what the log holds now. The queue of a closed topic does that by itself."""
+        following = self._queue
+        with contextlib.suppress(ClosedError):
+            self._queue = topic.stored_after(self._cursor)
+            following.close()
+
+
 class Reader(Generic[T]):
     """Reads events or values from the engine: see :class:`Events`."""
 
@@ -183,12 +217,16 @@ class Reader(Generic[T]):
                 self._ended = True
             return bool(self._buffer)
 
-    def _finish(self) -> None:
+    def _finish(self, topic: _dtt.Topic) -> None:
         """Ends the queue as the end of its topic would: the events in it stay readable. Of a history that is still being
         fetched, the engine hands out only the next batch."""
         with self._filling:
-            if not self._ended:
-                self._queue.take(self._buffer, sys.maxsize)
+            if self._ended:
+                return
+            self._queue.take(self._buffer, sys.maxsize)
+            if isinstance(self._queue, LogQueue):
+                self._queue.stop_following(topic)
+            else:
                 self._ended = True
                 self._queue.close()
 

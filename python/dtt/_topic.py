@@ -19,7 +19,7 @@ from dtt._blocks import Blocks, EndedHandle, Join, SharedTopic
 from dtt._checks import Bytes, Content, Duration, count, is_coroutine_function, keywords, path_of, seconds, well_formed
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
-from dtt._events import Event, Events, Reader, Subscription, Watch
+from dtt._events import Event, Events, LogQueue, Reader, Subscription, Watch
 from dtt._members import Member, id_of
 from dtt._options import NodeConfig, Protocol, TopicConfig
 from dtt._requests import MemberResponse, RequestHandler
@@ -53,6 +53,8 @@ class _Node(typing.Protocol):
     _blocks: Blocks
     _subscriptions: weakref.WeakSet[Subscription]
 
+    @property
+    def closed(self) -> bool: ...
     def _running(self) -> _dtt.Node: ...
 
 
@@ -210,7 +212,7 @@ class BaseTopic:
         """
         if timeout is not None:
             seconds("timeout", timeout)
-        queue = self._subscribed() if after is ... else self._native.subscribe_after(after or 0)
+        queue = self._subscribed() if after is ... else LogQueue(self._native, after or 0)
         return self._track(Events(queue, timeout, (self._node, self._rotation)))
 
     def stored_after(self, cursor: int | None = None) -> Events:
@@ -348,7 +350,7 @@ class BaseTopic:
             self._rejoin = None
             self._readers.add(reader)
         if self._has_ended():
-            reader._finish()
+            reader._finish(cast(EndedHandle, self._native).handle)
         return reader
 
     def _has_ended(self) -> bool:
@@ -359,7 +361,7 @@ class BaseTopic:
         arguments with which to join again."""
         _dtt.check_fork()
         with self._node._blocks.lock:
-            if self._shared.has_ended and self._rejoin is not None:
+            if self._shared.has_ended and self._rejoin is not None and not self._node.closed:
                 return self._rejoin
             self._rejoin = None
             if not self._has_ended():
@@ -383,11 +385,12 @@ class BaseTopic:
             closing = self._node._blocks.leave(self._shared, self._native)
             if closing is not None or self._native in self._shared.blocks:
                 return closing
-            self._native = cast("_dtt.Topic", EndedHandle(self._native))
+            native = self._native
+            self._native = cast("_dtt.Topic", EndedHandle(native))
             readers = list(self._readers)
 
         for reader in readers:
-            reader._finish()
+            reader._finish(native)
         return None
 
     def _begin_close(self) -> _dtt.Call[None]:
@@ -900,7 +903,17 @@ class JoinOptions(TypedDict, total=False):
 class Arguments:
     """The checked arguments of ``join``. Their ``repr`` shows no secret."""
 
-    __slots__ = ("_cancel_abandoned", "_name", "_on_request", "_options", "_secret", "_thread", "_timeout", "rotation")
+    __slots__ = (
+        "_cancel_abandoned",
+        "_name",
+        "_on_request",
+        "_options",
+        "_protocol",
+        "_secret",
+        "_thread",
+        "_timeout",
+        "rotation",
+    )
 
     def __init__(
         self,
@@ -947,6 +960,7 @@ class Arguments:
         access = (None if folder is None else path_of("access_dir", folder), options.get("access_source"))
         self._name = name
         self._secret = secret
+        self._protocol = (config or of_node).protocol
         self._options = (config, self.rotation, shown, access)
 
     def begin(self, node: _dtt.Node, elapsed: float = 0.0) -> _dtt.Call[_dtt.Topic]:
@@ -965,8 +979,29 @@ class Arguments:
         """What tells a node's open topics apart. In protocol version 1, the id follows from the name alone."""
         if topic.protocol() != "v1":
             return topic.id()
+        return self._key_in_version_1(topic.id())
+
+    def expected_key(self) -> Hashable | None:
+        """The :meth:`key` of a join that has failed, or None for a name that no ticket can have. Deriving a key from a
+        secret takes tens of milliseconds."""
+        name = self._name
+        if isinstance(name, Ticket):
+            return name._identify()[1]
+        if isinstance(name, TopicId):
+            return self._key_in_version_1(name)
+        if self._protocol == "v1":
+            return self._key_in_version_1(TopicId(name))
+
+        assert self._secret is not None
+        try:
+            text = name if isinstance(name, str) else bytes(name).decode()
+            return Ticket.from_secret(text, self._secret)._identify()[1]
+        except (UnicodeDecodeError, InvalidArgumentError):
+            return None
+
+    def _key_in_version_1(self, topic_id: TopicId) -> Hashable:
         secret = self._secret.encode() if isinstance(self._secret, str) else self._secret
-        return (topic.id(), secret, self.rotation)
+        return (topic_id, secret, self.rotation)
 
     def joined(self, topic: _dtt.Topic) -> _dtt.Topic:
         """The program's handler answers the requests from now on."""

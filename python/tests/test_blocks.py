@@ -200,3 +200,74 @@ def test_the_last_block_may_end_while_a_join_waits_for_a_neighbor(author: blocki
                 assert await arriving
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("is_explicit", [True, False])
+@pytest.mark.parametrize(
+    "room",
+    [
+        {"name": ROOM},
+        {"name": b"room", "secret": "secret"},
+        {"name": "room", "secret": "secret", "options": "protocol=v1"},
+        {"name": dtt.TopicId("room"), "secret": "secret"},
+    ],
+)
+def test_only_a_block_of_its_own_topic_repeats_a_join(
+    node: blocking.Node, monkeypatch: pytest.MonkeyPatch, room: dict[str, Any], is_explicit: bool
+) -> None:
+    def close_during_the_wait(call: Any) -> None:
+        monkeypatch.undo()
+        _wait.block(call)
+        with node.join(dtt.Ticket.create()), topic:
+            if is_explicit:
+                topic.close()
+        # The engine gives this error to a join that waits for a neighbor.
+        raise dtt.ClosedError("the topic is closed")
+
+    topic = node.join(**room)
+    monkeypatch.setattr(_wait, "block", close_during_the_wait)
+    if is_explicit:
+        with pytest.raises(dtt.ClosedError):
+            node.join(**room)
+    else:
+        assert not node.join(**room).closed
+
+
+def test_a_block_of_a_closed_node_does_not_join_again(node: blocking.Node) -> None:
+    with node, node.join(ROOM):
+        plain = node.join(ROOM)
+    with plain:
+        assert plain.closed
+
+
+def test_a_block_ends_its_log_readers_after_what_the_log_holds(node: blocking.Node, tmp_path: Path) -> None:
+    sent = [b"%d" % number for number in range(600)]
+    with ThreadPoolExecutor(1) as pool, node.join(ROOM, log=tmp_path / "log") as staying:
+        for content in sent:
+            staying.broadcast(content)
+        staying.flush()
+        with node.join(ROOM) as leaving:
+            unread, begun, caught_up = (contents(leaving.events(PATIENCE, after=None)) for _ in range(3))
+            assert next(begun) == sent[0]
+            assert sent[-1] in caught_up
+            waiting = pool.submit(lambda: list(caught_up))
+
+        assert waiting.result(PATIENCE) == []
+        assert list(contents(leaving.events(PATIENCE, after=None))) == sent
+        staying.broadcast("after")
+        staying.flush()
+        assert list(begun) == sent[1:]
+    assert list(unread) == sent
+
+
+def test_a_waiting_call_outlasts_its_block(author: blocking.Topic) -> None:
+    async def main() -> None:
+        async with dtt.Node(without_dht()) as node, node.join(ROOM):
+            async with node.join(ROOM) as leaving:
+                waiting = asyncio.create_task(leaving.joined(PATIENCE))
+                await asyncio.sleep(0)
+            await node.join(author.ticket(addresses=True))
+            await waiting
+            assert (await node.join(ROOM)).is_joined
+
+    asyncio.run(main())
