@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE
+from conftest import PATIENCE, run_program
 
 import dtt
 from dtt import blocking
@@ -97,3 +97,40 @@ def test_the_command_copies_a_page_that_keeps_failing_as_zeros(
 
     middle = bytes(PAGE) if failures == 5 else pages[1]
     assert (tmp_path / "copy").read_bytes() == pages[0] + middle + pages[2]
+
+
+#: Runs the command while one page in the middle of the file $LOG cannot be read.
+WITH_UNREADABLE_PAGE = """
+import errno, os, runpy, shutil
+log, real_read = os.stat(os.environ["LOG"]), os.read
+
+def fail(*_):
+    raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+def read(file, size):
+    if os.path.samestat(os.fstat(file), log) and os.lseek(file, 0, os.SEEK_CUR) == log.st_size // 8192 * 4096:
+        fail()
+    return real_read(file, size)
+
+shutil.copyfileobj, os.read = fail, read
+runpy.run_module("dtt", run_name="__main__")
+"""
+
+
+def test_a_backup_with_an_unreadable_page_replaces_no_earlier_one(tmp_path: Path) -> None:
+    log, backup, ticket_file = tmp_path / "log", tmp_path / "backup", tmp_path / "ticket"
+    ticket = dtt.Ticket.create()
+    ticket_file.write_text(str(ticket))
+    with blocking.Node(_offline.isolated()) as node, node.join(ticket, log=log) as topic:
+        topic.broadcast(os.urandom(900_000))
+    shutil.copy(log, backup)
+    command = ["log", "backup", "--ticket-file", str(ticket_file), "--log", str(log), "--to", str(backup)]
+
+    done = run_program(WITH_UNREADABLE_PAGE, *command, LOG=str(log))
+    assert done.returncode == 1 and "is not replaced" in done.stderr, done.stderr
+    assert backup.read_bytes() == log.read_bytes()
+
+    backup.unlink()
+    done = run_program(WITH_UNREADABLE_PAGE, *command, LOG=str(log))
+    assert done.returncode == 0 and "may lack messages" in done.stderr, done.stderr
+    assert backup.exists()

@@ -50,8 +50,10 @@ def run(options: argparse.Namespace) -> int:
     if options.action == "backup":
         _check_target(Path(options.to), path)
         cursor = _cursor.read_file(path, topic_id)
-    with _opened(ticket, path, is_named=bool(options.log)) as (topic, check):
+    with _opened(ticket, path, is_named=bool(options.log)) as (topic, check, unreadable_pages):
         if options.action == "backup":
+            if unreadable_pages:
+                _report_unreadable(Path(options.to), path, unreadable_pages)
             _cursor.store_in_copy(path, topic, cursor)
             _limits.store_in_copy(path, topic)
             # A link stays, also if its file does not exist yet.
@@ -121,11 +123,20 @@ def _check_target(target: Path, log: Path) -> None:
     raise dtt.InvalidArgumentError(f"{where}: it is a log that is in use, or was not closed")
 
 
+def _report_unreadable(target: Path, log: Path, pages: int) -> None:
+    """The command writes nothing to the log's disk, so it cannot tell a bad sector from a disk that is gone for a moment."""
+    problem = f"{pages} page{'' if pages == 1 else 's'} of the log {_files.shown(log)} cannot be read"
+    if target.exists() and target.stat().st_size > 0:
+        remedy = "try again, or give --to a new name to save what can be read"
+        raise OSError(f"{problem}, so {_files.shown(target)} is not replaced; {remedy}")
+    _options.tell(f"{problem}, so the backup may lack messages; run dtt log check on the backup")
+
+
 @contextlib.contextmanager
 def _opened(
     ticket: dtt.Ticket, path: Path, is_named: bool
-) -> Generator[tuple[blocking.Topic, Callable[[], LogCheck]], None, None]:
-    """The topic in a temporary copy of the log, and a function that checks that copy."""
+) -> Generator[tuple[blocking.Topic, Callable[[], LogCheck], int], None, None]:
+    """The topic in a temporary copy of the log, a function that checks that copy, and the number of unreadable pages."""
     earlier = [] if is_named else list(_chat_log.unmigrated(path.parent))
     if not path.is_file() and not earlier:
         raise OSError(
@@ -137,8 +148,7 @@ def _opened(
         blocking.Node(_offline.isolated()) as node,
     ):
         copy = Path(os.path.realpath(folder), "log")
-        if path.is_file():
-            _snapshot.take(path, copy)
+        unreadable_pages = _snapshot.take(path, copy) if path.is_file() else 0
         for old in earlier:
             try:
                 _snapshot.copy(old, Path(folder, old.parent.name))
@@ -154,7 +164,7 @@ def _opened(
             found = LogCheck(*_wait.block(opened._native.check_log()))
             return found._replace(problems=[text.replace(str(copy), _files.shown(path)) for text in found.problems])
 
-        yield opened, check
+        yield opened, check, unreadable_pages
 
 
 @contextlib.contextmanager

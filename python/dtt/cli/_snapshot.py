@@ -28,10 +28,13 @@ def side_files(log: Path, ending: str) -> list[Path]:
     return [path for path in found if ".unreadable-" not in path.name.removeprefix(log.name)]
 
 
-def take(log: Path, target: Path) -> None:
-    """Copies a log into a private folder. If a running command has the log open, that command writes the copy."""
+def take(log: Path, target: Path) -> int:
+    """Copies a log into a private folder. If a running command has the log open, that command writes the copy.
 
-    def attempt() -> None:
+    Returns the number of pages that this process could not read.
+    """
+
+    def attempt() -> int:
         with contextlib.suppress(_InUse):
             return copy(log, target)
         if (connection := client.connect(Subject.of_log(log))) is None:
@@ -41,17 +44,18 @@ def take(log: Path, target: Path) -> None:
         # The holder may run as another user. Only the folder keeps others out.
         target.chmod(0o666)
         connection.ask("copy", file=str(target))
+        return 0
 
-    client.retrying(attempt, wire.SILENCE)
+    return client.retrying(attempt, wire.SILENCE)
 
 
-def copy(log: Path, target: Path) -> None:
-    """Copies a log and its side files. No process can open the log meanwhile."""
+def copy(log: Path, target: Path) -> int:
+    """Copies a log and its side files, and counts the unreadable pages. No process can open the log meanwhile."""
     try:
         with _system.open_unless_in_use(log) as source:
             try:
                 with target.open("wb") as file:
-                    _copy_readable(source, file)
+                    unreadable = _copy_readable(source, file)
                 # Earlier releases kept the access list beside the path that they were given, which may be a link.
                 real = Path(os.path.realpath(log))
                 for path, ending in (real, "-wal"), (real, "-access-"), (log, "-access-"):
@@ -63,22 +67,30 @@ def copy(log: Path, target: Path) -> None:
         raise _InUse(f"the log {_files.shown(log)}: another process uses it") from None
     except OSError as error:
         raise OSError(f"the log {_files.shown(log)}: {error.strerror or error}") from None
+    return unreadable
 
 
-def _copy_readable(source: BinaryIO, target: BinaryIO) -> None:
+def _copy_readable(source: BinaryIO, target: BinaryIO) -> int:
     """An unreadable page becomes zeros, so that the engine finds the same damage in the copy as in the log."""
     try:
-        return shutil.copyfileobj(source, target)
+        shutil.copyfileobj(source, target)
+        return 0
     except OSError as error:
         if error.errno != errno.EIO:
             raise
 
     target.seek(0)
+    unreadable = 0
     for offset in range(0, os.fstat(source.fileno()).st_size, _PAGE):
-        target.write(_read_page(source.fileno(), offset))
+        page = _read_page(source.fileno(), offset)
+        if page is None:
+            unreadable += 1
+            page = bytes(_PAGE)
+        target.write(page)
+    return unreadable
 
 
-def _read_page(descriptor: int, offset: int) -> bytes:
+def _read_page(descriptor: int, offset: int) -> bytes | None:
     for _ in range(_READ_ATTEMPTS):
         try:
             os.lseek(descriptor, offset, os.SEEK_SET)
@@ -87,4 +99,4 @@ def _read_page(descriptor: int, offset: int) -> bytes:
             # Without its header, the copy would be no log.
             if error.errno != errno.EIO or offset == 0:
                 raise
-    return bytes(_PAGE)
+    return None
