@@ -148,3 +148,17 @@ with dtt.blocking.Node(_offline.isolated()) as node, dtt.blocking.Node(_offline.
 
     assert shell.run("pub", "-m", "new", *PATIENT)[0] == 0
     assert "deleted 20 messages under log.keep=99d" in line_with("deleted", keeper)
+
+
+def test_replacing_a_limit_throughout_the_file_lowers_it(shell: Shell, tmp_path: Path) -> None:
+    keep_once(shell, tmp_path, HIGH)
+    file = tmp_path / "limits"
+    file.write_text(file.read_text().replace("365d", "30d"))
+    assert in_force(tmp_path) == "30d 1024MiB"
+
+
+@pytest.mark.parametrize(("in_log", "expected"), [(HIGH, "365d 1024MiB"), ("", "90d 256MiB")])
+def test_the_defaults_in_a_file_of_release_9_lower_no_saved_limit(tmp_path: Path, in_log: str, expected: str) -> None:
+    write_log(tmp_path / "messages", in_log)
+    (tmp_path / "limits").write_text("log.keep=90d\nlog.size=256MiB\n")
+    assert in_force(tmp_path) == expected

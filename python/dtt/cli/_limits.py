@@ -69,6 +69,8 @@ class _Choice:
                 doubt = "an ambiguous spelling"
             elif may_be_of_another_log:
                 doubt = f"an unedited line of {_files.shown(file)}"
+            elif line.is_default_of_release_9 and key in self.known:
+                doubt = f"a default that release 9 may have written into {_files.shown(file)}"
             self._take(key, line.limit, doubt)
 
     def _take(self, key: str, limit: float, doubt: str | None) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import zlib
 from dataclasses import dataclass
 from pathlib import Path
 from typing import cast
@@ -18,8 +19,12 @@ Limits = dict[str, float]
 #: A larger file ``limits`` is not read.
 MAX_BYTES = 1 << 14
 
-#: Begins a comment that repeats what the keeper has written. A line that differs from the comment was edited.
-_SAVED = "# Edit the lines above. The keeper has saved:"
+#: Begins a comment with a checksum of each line that the keeper has written. Any other line was edited. A copy of the
+#: lines would not do, since a search and replace would edit the copy too.
+_SAVED = "# Edit the lines above. The keeper notices an edit by these checksums:"
+
+#: The whole file of a keeper of release 9 that was never given a limit.
+_DEFAULTS_OF_RELEASE_9 = ["log.keep=90d", "log.size=256MiB"]
 
 
 @dataclass(frozen=True)
@@ -30,6 +35,7 @@ class Line:
     ambiguity: str | None
     """Both readings, if the spelling has two."""
     is_unedited: bool
+    is_default_of_release_9: bool
 
 
 def setting(key: str, limit: float) -> str:
@@ -75,7 +81,12 @@ def read_file(path: Path) -> dict[str, Line]:
         text = "\n" * number + f"{line}\n"
         try:
             for key, limit in parse(text).items():
-                found[key] = Line(limit, _dtt.ambiguous_options(text).get(key), is_unedited=line in saved)
+                found[key] = Line(
+                    limit,
+                    _dtt.ambiguous_options(text).get(key),
+                    is_unedited=_checksum(line) in saved,
+                    is_default_of_release_9=lines == _DEFAULTS_OF_RELEASE_9,
+                )
         except ValueError as error:
             _options.tell(f"a line of {_files.shown(path)} is ignored: {error}")
     return found
@@ -83,7 +94,8 @@ def read_file(path: Path) -> dict[str, Line]:
 
 def write_file(path: Path, limits: Limits) -> None:
     text = _text(limits)
-    content = f"{text}{_SAVED} {' '.join(text.split())}\n".encode()
+    checksums = " ".join(_checksum(line) for line in text.splitlines())
+    content = f"{text}{_SAVED} {checksums}\n".encode()
 
     with contextlib.suppress(OSError, ValueError):
         if _system.read(str(path), MAX_BYTES) == content:
@@ -91,6 +103,10 @@ def write_file(path: Path, limits: Limits) -> None:
 
     _files.replace(path, content, 0o644)
     _files.sync_name(path)
+
+
+def _checksum(line: str) -> str:
+    return f"{zlib.crc32(line.encode(errors='replace')):010}"
 
 
 def _text(limits: Limits) -> str:
