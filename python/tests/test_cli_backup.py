@@ -100,6 +100,7 @@ def stored(shell: Shell, log: Path) -> list[bytes]:
 def test_a_keeper_gives_out_a_topic_that_it_has_left(shell: Shell, tmp_path: Path) -> None:
     (tmp_path / "k").mkdir()
     fill(shell, log := tmp_path / "k/messages", [b"kept"])
+    (tmp_path / "k/limits").write_text("log.keep=default,log.size=default")
     (tmp_path / "other").write_text(str(dtt.Ticket.create()))
     announced(shell.start("keep", "--dir", tmp_path / "k", tmp_path / "other"))
     assert contents(shell.run("log export", "--log", log)[1]) == [b"kept"]
