@@ -132,3 +132,27 @@ def test_a_restored_site_skips_the_commands_that_have_run(sites: Sites, restored
     assert heard(at_cabin) == ["gate new"]
     assert cabin.bridge.count("has published before is skipped")
     assert cabin.bridge.count("restore from a backup") == (restored == "the machine")
+
+
+def test_mixed_messages_share_a_window_of_which_a_kill_repeats_only_qos_1(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    home.bridge.stop()
+    for number in range(3):
+        cabin.publish("toggle", str(number), "-q", "0")
+        cabin.publish("level", str(number))
+    cabin.drain()
+
+    # The log is filled first, so that the next bridge reads all messages at once.
+    home.broker.stop()
+    home.launch()
+    eventually(lambda: "drain" in home.stored(), "the log has the messages")
+    home.bridge.stop()
+    home.start_broker()
+    at_home = home.listen()
+
+    imports = "import os\nfrom dtt.cli._mqtt.state import State"
+    assert home.launch(f"{imports}\nState.save_cursor = lambda *_: os._exit(9)").wait() == 9
+    start(home)
+    cabin.publish("end", "x")
+    at_home.wait_for("end x")
+    assert (at_home.count("toggle"), at_home.count("level")) == (3, 6)

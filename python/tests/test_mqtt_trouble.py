@@ -152,3 +152,62 @@ def test_a_running_bridge_retries_a_refused_login(sites: Sites) -> None:
     home.restart_broker("")
     home.bridge.wait_for("ok again")
     home.drain()
+
+
+def test_the_deleted_state_of_a_running_site_returns(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--both", "#", "--nick", "cabin")
+    home = sites.add("home", "--both", "#")
+    start(cabin, home)
+    at_home = home.listen()
+    wait_for_state(at_home, "dtt/sites/cabin", "online")
+
+    home.retain("dtt/sites/cabin", "")
+    eventually(lambda: "dtt/sites/cabin " in at_home.lines(), "the topic is deleted")
+    wait_for_state(at_home, "dtt/sites/cabin", "online")
+    cabin.bridge.stop()
+    wait_for_state(at_home, "dtt/sites/cabin", "offline")
+
+
+def test_the_queue_needs_room_only_for_the_retained_messages_of_one_filter(sites: Sites) -> None:
+    cabin = sites.add("cabin", "--out", "a/#", "--out", "b/#", "--out", "c/#")
+    names = ["a/state", "b/state", "c/state"]
+    for name in names:
+        cabin.retain(name, "x")
+    queued = 0
+
+    def overflow(packet: bytes) -> bytes:
+        """Passes on two retained messages after each answer of the broker."""
+        nonlocal queued
+        queued = queued + 1 if packet[0] == 0x31 else 0
+        return packet if queued <= 2 else b""
+
+    interpose(sites, cabin, from_broker=overflow)
+    start(cabin)
+    assert cabin.status().returncode == 0
+    eventually(lambda: all(name in cabin.stored() for name in names), "the retained messages leave")
+
+
+def test_a_full_table_does_not_stop_a_restarted_bridge(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    home.bridge.stop()
+    cabin.retain("large", "x" * 9000)
+    cabin.drain()
+
+    at_home = home.listen()
+    home.launch(options="values.size=1KiB").wait_for("values have not come")
+    at_home.wait_for("drain")
+    home.bridge.stop()
+
+
+def test_the_wait_for_an_absent_keeper_does_not_make_a_command_stale(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    home.bridge.stop()
+    absent = run_dtt("id", "--key-file", sites.folder / "absent").stdout.strip()
+    at_home = home.listen()
+    home.flags += ["--max-age", "20s"]
+    home.launch(options=f"delivery.keepers={absent}").wait_for("connected to")
+    wait_for_state(at_home, "dtt/link", "online")
+
+    cabin.publish("command", "x")
+    eventually(lambda: at_home.count("command") + home.bridge.count("--max-age") > 0, "the command is handled")
+    assert at_home.count("command")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import itertools
 import time
 from typing import NamedTuple
 
@@ -23,7 +22,6 @@ SYNC_TIMEOUT = 10
 
 class _Entering(NamedTuple):
     event: dtt.Received
-    cursor: int
     pending: Pending
 
 
@@ -112,22 +110,22 @@ class Inbound:
                 self._site.table.index(event, after=cursor)
                 cursor = event.cursor or cursor
                 if (pending := self._admit(event)) is not None:
-                    entering.append(_Entering(event, cursor, pending))
+                    entering.append(_Entering(event, pending))
 
-        for may_repeat, run in itertools.groupby(entering, lambda each: each.pending.message.may_repeat):
-            self._publish(list(run), may_repeat)
+        if entering:
+            self._publish(entering, cursor)
         self._cursor = cursor
 
-    def _publish(self, run: list[_Entering], may_repeat: bool) -> None:
-        """A kill repeats the messages if their cursor is saved after them, and loses them if it is saved before."""
-        if not may_repeat:
+    def _publish(self, entering: list[_Entering], cursor: int) -> None:
+        at_most_once = [each.event for each in entering if not each.pending.message.may_repeat]
+        if at_most_once:
+            # A stop during the broker's outage must not lose these messages.
             self._broker.link()
-            self._save(run[-1].cursor)
+            self._progress.save_attempt(at_most_once)
 
-        self._broker.publish(each.pending for each in run)
-        if may_repeat:
-            self._save(run[-1].cursor)
-        self._progress.note(each.event for each in run)
+        self._broker.publish(each.pending for each in entering)
+        self._save(cursor)
+        self._progress.note(each.event for each in entering)
 
     def _admit(self, event: dtt.Received) -> Pending | None:
         site = self._site
@@ -155,6 +153,10 @@ class Inbound:
 
         if self._progress.was_handled(event):
             site.drop("in", "a message that this site has published before is skipped", names.shown(message.name))
+            return None
+
+        if not message.may_repeat and self._progress.was_attempted(event):
+            site.drop("in", "a message of QoS 0 may be lost with the bridge's last run", names.shown(message.name))
             return None
 
         if event.late:

@@ -92,14 +92,26 @@ def _open_observer(site: Site, mirror: Mirror) -> Connection:
 def _fetch(site: Site, observer: Connection, mirror: Mirror) -> bool:
     """Subscribes to the filters, and returns whether all their retained messages have come.
 
+    A broker queues all retained messages of a request at once. Its queue may hold those of each filter but not their
+    sum, so each filter has its own request.
+    """
+    deadline = time.monotonic() + FETCH_LIMIT
+    filters = [filter for filter in site.settings.filters if filter != names.LINK]
+    outcomes = [_fetch_filter(site, observer, mirror, filter, deadline) for filter in filters]
+    return all(outcomes)
+
+
+def _fetch_filter(site: Site, observer: Connection, mirror: Mirror, filter: str, deadline: float) -> bool:
+    """Returns whether all retained messages of the filter have come.
+
     MQTT does not signal their end, and mosquitto silently drops all packets from the point where its queue is full. So
     the bridge asks for ``dtt/link`` last, if it may read that name, and then for an acknowledgment.
     """
-    filters = site.settings.filters
+    filters = [filter]
     expected_copies = mirror.link_copies
     if expected_copies:
-        filters = [*(filter for filter in filters if filter != names.LINK), names.LINK]
-        expected_copies += sum(names.matches(filter, names.LINK) for filter in filters)
+        filters.append(names.LINK)
+        expected_copies += sum(names.matches(each, names.LINK) for each in filters)
 
     observer.observe(filters)
     last_request = observer.start_round_trip()
@@ -107,8 +119,8 @@ def _fetch(site: Site, observer: Connection, mirror: Mirror) -> bool:
     def has_all() -> bool:
         return observer.is_answered(last_request) and mirror.link_copies >= expected_copies
 
-    started_at = grown_at = time.monotonic()
-    while not has_all() and time.monotonic() < min(grown_at + FETCH_SILENCE, started_at + FETCH_LIMIT):
+    grown_at = time.monotonic()
+    while not has_all() and time.monotonic() < min(grown_at + FETCH_SILENCE, deadline):
         size = mirror.size()
         site.sleep(_FETCH_POLL_INTERVAL)
         observer.check()

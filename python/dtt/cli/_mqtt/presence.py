@@ -32,6 +32,8 @@ class Presence:
                 while (change := changes.get_nowait()) is not None:
                     self._note(change)
 
+                # Deleting a topic retires only a site that is gone. The state of any other site is published again.
+                reported = {name: state for name, state in reported.items() if site.state.sites.get(name)}
                 states = self._states()
                 for name, is_online in sorted(states.items() - reported.items()):
                     site.state.sites.set(name, True)

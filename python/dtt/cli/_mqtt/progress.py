@@ -13,8 +13,10 @@ from typing import NamedTuple
 
 import dtt
 from dtt.cli._mqtt import names
+from dtt.cli._mqtt.connection import WINDOW
 from dtt.cli._mqtt.message import Message, decode, encode
 from dtt.cli._mqtt.site import Site
+from dtt.cli._mqtt.table import FETCH_TIMEOUT
 
 #: The least time between two records, in seconds.
 INTERVAL = 1
@@ -58,7 +60,7 @@ class Progress:
     def was_handled(self, event: dtt.Received) -> bool:
         """Whether this site had published the message before its folder or its log went back in time."""
         if not self._has_asked and self._has_met_a_member(event):
-            self._site.table.fetch()
+            self._site.table.fetch(self._fetch_timeout())
             self._read()
             self._has_asked = True
 
@@ -66,6 +68,15 @@ class Progress:
         if not handled or event.late or _author(event) not in handled:
             return False
         return Position(*handled[_author(event)]).covers(_position(event))
+
+    def save_attempt(self, events: Iterable[dtt.Received]) -> None:
+        """Notes messages that must not repeat, before they are published. A kill replays one window at most."""
+        attempted = [*self._notes.get("attempted", []), *map(_identity, events)]
+        self._notes.set("attempted", attempted[-WINDOW:])
+        self._site.state.save_notes()
+
+    def was_attempted(self, event: dtt.Received) -> bool:
+        return _identity(event) in self._notes.get("attempted", [])
 
     def expect_replay(self) -> None:
         """The log may give its messages again, as when only the log was restored."""
@@ -100,6 +111,11 @@ class Progress:
         except dtt.DttError as error:
             kind = "the progress is not recorded, so a restored folder would repeat messages"
             self._site.warnings.add_once(kind, str(error))
+
+    def _fetch_timeout(self) -> float:
+        """The wait must not make new commands stale. With a short ``--max-age``, few old ones can repeat anyway."""
+        max_age = self._site.settings.max_age
+        return FETCH_TIMEOUT if max_age is None else min(FETCH_TIMEOUT, max_age / 2)
 
     def _has_met_a_member(self, event: dtt.Received) -> bool:
         return self._site.topic.is_joined or (event.cursor or 0) > self._first_log_end
@@ -145,6 +161,10 @@ def decode_record(content: bytes) -> tuple[int, dict[str, Position]]:
 
 def _author(event: dtt.Received) -> str:
     return str(event.author)[:16]
+
+
+def _identity(event: dtt.Received) -> list[object]:
+    return [_author(event), *_position(event)]
 
 
 def _position(event: dtt.Received) -> Position:

@@ -42,13 +42,16 @@ class Table:
         #: The Unix time at which the last fetch ended.
         self.fetched_at = 0.0
 
-    def fetch(self) -> None:
+    def fetch(self, timeout: float = FETCH_TIMEOUT) -> None:
         """Waits for the values of the reachable members, since messages can overtake values."""
         try:
             # The call fetches the whole table. Its filter only keeps the result small.
-            self._topic.values(names.LINK, timeout=FETCH_TIMEOUT)
-        except dtt.TimeoutError as error:
+            self._topic.values(names.LINK, timeout=timeout)
+        except (dtt.TimeoutError, dtt.RefusedError, dtt.UnsupportedError) as error:
             self._warnings.add("the other members' values have not come, so old messages may be replayed", str(error))
+            # After a shortened wait, a caller with more time should still try.
+            if timeout < FETCH_TIMEOUT:
+                return
         self.fetched_at = time.time()
 
     def value(self, name: str) -> dtt.Value | None:
