@@ -76,6 +76,7 @@ nav:
       - docs/guides/windows.md
       - docs/guides/troubleshooting.md
   - Reference:
+      - docs/reference/contract.md
       - docs/reference/guarantees.md
       - docs/reference/command.md
       - docs/options.md

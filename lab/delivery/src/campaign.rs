@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn all_pairs_of_features_meet_in_a_long_campaign() {
         assert!(never_met(0..40).len() > 100);
-        assert_eq!(never_met(0..6000), BTreeSet::new());
+        assert_eq!(never_met(0..20_000), BTreeSet::new());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{AccessList, EndpointId, ErrorKind, KeptHistory, MessageId, Ticket};
+use dtt_core::{AccessList, EndpointId, ErrorKind, KeptHistory, MessageId, SyncOutcome, Ticket};
 
 pub(crate) use crate::outcome::Outcome;
 use crate::{
@@ -21,6 +21,7 @@ pub(crate) struct Trace {
     pub(crate) published: BTreeMap<MessageId, Published>,
     pub(crate) attempts: Vec<Attempt>,
     pub(crate) operations: Vec<Operation>,
+    pub(crate) syncs: Vec<SyncResult>,
     /// Whether all faults have ended.
     pub(crate) is_healed: bool,
     /// When the members have had their time to converge.
@@ -171,6 +172,15 @@ pub(crate) enum OperationKind {
     Values,
 }
 
+/// What a call of `sync_report` has returned.
+#[derive(Debug)]
+pub(crate) struct SyncResult {
+    pub(crate) process: usize,
+    pub(crate) time: Range<Duration>,
+    pub(crate) outcome: SyncOutcome,
+    pub(crate) keeper_answered: bool,
+}
+
 /// A request of one process to another.
 #[derive(Debug)]
 pub(crate) struct Call {
@@ -252,8 +262,6 @@ pub(crate) struct Process {
     /// When it began to close its node, and when that returned.
     pub(crate) closing: Option<Duration>,
     pub(crate) closed: Option<Duration>,
-    /// When `sync` has ended with `messages_lost`.
-    pub(crate) loss_reports: Vec<Duration>,
     /// When it was last paused, suspended or resumed.
     pub(crate) interrupted: Option<Duration>,
     /// When each `NeighborUp` came, and whom those events named. `joined` and the samples overlook a neighbor that goes at once.
@@ -271,6 +279,8 @@ pub(crate) struct Process {
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
     pub(crate) cursor: Vec<(Duration, Seen)>,
+    /// The events of a steady reader. Their times say nothing about when the node had them.
+    pub(crate) steady: Vec<(Duration, Seen)>,
     /// Its log before it met anybody, if it has read that.
     pub(crate) recovered: Option<Vec<Seen>>,
     /// When it first and last listed a member with a nick.
@@ -466,7 +476,8 @@ impl Trace {
             for (at, peer) in &process.neighbor_downs {
                 lines.push((*at, format!("{name} loses its neighbor {}", peer.fmt_short())));
             }
-            for (kind, events) in [("plain", &process.plain), ("cursor", &process.cursor)] {
+            for (kind, events) in [("plain", &process.plain), ("cursor", &process.cursor), ("steady", &process.steady)]
+            {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }
         }
@@ -475,6 +486,7 @@ impl Trace {
         lines.extend(self.removal.iter().map(|removal| (removal.began, format!("{removal:?}"))));
         lines.extend(self.calls.iter().map(|call| (call.began, format!("{call:?}"))));
         lines.extend(self.operations.iter().map(|operation| (operation.time.end, format!("{operation:?}"))));
+        lines.extend(self.syncs.iter().map(|sync| (sync.time.end, format!("{sync:?}"))));
         let ValueTrace { writes, readings, changes } = &self.values;
         lines.extend(writes.iter().enumerate().map(|(number, it)| (it.time.start, format!("write {number}: {it:?}"))));
         lines.extend(readings.iter().map(|reading| (reading.at, format!("{reading:?}"))));

@@ -107,7 +107,7 @@ impl Model<'_> {
 
     /// guarantees.md: `close` "returns only when the log is closed". A full disk refuses that work.
     pub(super) fn has_closed_log(&self, process: usize) -> bool {
-        self.trace.processes[process].closed.is_some() && !self.scenario.has(Feature::FullDisk)
+        self.trace.processes[process].closed.is_some() && !self.has_full_disk(self.trace.processes[process].member)
     }
 
     /// guarantees.md has an error for "The owner's disk is full".

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use dtt_core::{ErrorKind, MessageId};
+use dtt_core::{ErrorKind, MessageId, SyncOutcome};
 
 use super::{
     files,
@@ -10,7 +10,7 @@ use super::{
     violation,
 };
 use crate::{
-    scenario::{Conduct, Feature},
+    scenario::Conduct,
     trace::{Operation, OperationKind, Outcome, Published, Seen},
 };
 
@@ -188,7 +188,8 @@ fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
     let is_replaced = model.scenario.members.iter().any(|it| it.predecessor.is_some());
     let holds_all = model.keeps_all(own.member) && !member.begins_unsigned && !is_replaced;
     let is_safe = holds_all && !known.is_empty() && known.iter().all(takes_all);
-    (is_safe && own.loss_reports.contains(&call.time.end))
+    let mut reports = model.trace.syncs.iter().filter(|it| it.process == call.process && it.time == call.time);
+    (is_safe && reports.any(|it| it.outcome == SyncOutcome::MessagesLost))
         .then(|| "guarantee 7: sync reports the loss of a message that the log holds for a keeper".to_owned())
 }
 
@@ -325,7 +326,7 @@ fn lost_at_start(model: &Model<'_>, process: usize) -> Option<String> {
     let read = own.recovered.as_ref().filter(|_| model.keeps_all(own.member))?;
     let recovered: BTreeSet<_> = ids(read).collect();
     // guarantees.md: `stored_after` ends with `Lagged` "if a full disk has kept the newest messages out of the log's file".
-    let awaits_disk = model.scenario.has(Feature::FullDisk) && matches!(read.last(), Some(Seen::Lagged));
+    let awaits_disk = model.has_full_disk(own.member) && matches!(read.last(), Some(Seen::Lagged));
     let is_earlier = |other: usize| other < process && trace.processes[other].member == own.member;
     let flushes = trace
         .operations

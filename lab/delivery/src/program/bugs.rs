@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use dtt_core::{MessageId, Node, Result, SyncOutcome, Topic, Value};
+use dtt_core::{MessageId, Node, Result, SyncReport, Topic, Value};
 use tokio::time::{sleep, timeout};
 
 use super::{Program, TICK, WAIT};
 use crate::{
     bugs::Bug,
     machine::lock,
-    trace::{Outcome, Process, Seen},
+    trace::{Outcome, Process, Seen, SyncResult},
 };
 
 impl Program {
@@ -35,9 +35,12 @@ impl Program {
         }
         let count_losses = || lock(&self.trace).processes[self.process].neighbor_downs.len();
         let earlier_losses = count_losses();
+        let began = self.start.elapsed();
         let report = node.sync_report(WAIT).await.expect("the node is open");
-        if report.outcome == SyncOutcome::MessagesLost {
-            lock(&self.trace).processes[self.process].loss_reports.push(self.start.elapsed());
+        if !self.is_killed() {
+            let SyncReport { outcome, keeper_answered, .. } = report;
+            let time = began..self.start.elapsed();
+            lock(&self.trace).syncs.push(SyncResult { process: self.process, time, outcome, keeper_answered });
         }
 
         let is_done = report.is_complete();

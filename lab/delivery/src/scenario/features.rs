@@ -124,12 +124,27 @@ pub(crate) enum Feature {
     IgnoredRemoval,
     /// Two nodes have the same invitation, which may have expired or been canceled.
     Guests,
+
+    // These count only in a fleet.
+    /// A sensor makes many short runs: with a lasting key, without one, or changing from one to the other.
+    ShortRuns,
+    /// A keeper's disk is replaced, or restored from a backup.
+    LostKeeperDisk,
+    FullKeeperDisk,
+    /// A sensor's log loses a page, and is rebuilt.
+    RebuiltOutbox,
+    /// A member reads the values while it reaches only a device.
+    AbsentKeepers,
+    /// Readers with a log and a new key come and go.
+    PassingReaders,
+    /// A reader's log is smaller than the history that it asks for.
+    LongHistory,
 }
 
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 75] = [
+const PERCENTAGES: [(Feature, u32); 82] = [
     (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
@@ -205,6 +220,13 @@ const PERCENTAGES: [(Feature, u32); 75] = [
     (NamedKeepers, 15),
     (ReadingLeaves, 12),
     (Visitor, 10),
+    (ShortRuns, 25),
+    (LostKeeperDisk, 50),
+    (FullKeeperDisk, 40),
+    (RebuiltOutbox, 35),
+    (AbsentKeepers, 40),
+    (PassingReaders, 25),
+    (LongHistory, 10),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -238,6 +260,9 @@ impl Feature {
         if !drawn.contains(&Managed) {
             drawn.retain(|feature| !feature.concerns_access());
         }
+        if !drawn.contains(&Fleets) {
+            drawn.retain(|feature| !feature.concerns_fleets());
+        }
         if !drawn.contains(&Removal) {
             drawn.remove(&IgnoredRemoval);
         }
@@ -270,7 +295,7 @@ impl Feature {
             // Each of these pairs takes minutes.
             Crowd | Sensors => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
-            _ => false,
+            _ => self.concerns_fleets() && Fleets.excludes(other),
         }
     }
 
@@ -279,6 +304,13 @@ impl Feature {
         let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal | Together);
         let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore | LostKeepers);
         is_option || is_use || is_fault || self.concerns_single_files() || self.concerns_access()
+    }
+
+    pub(super) fn concerns_fleets(self) -> bool {
+        matches!(
+            self,
+            ShortRuns | LostKeeperDisk | FullKeeperDisk | RebuiltOutbox | AbsentKeepers | PassingReaders | LongHistory
+        )
     }
 
     fn concerns_access(self) -> bool {

@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::{Log, Member, Step, Which, WritePlan, draft::Draft};
+use super::{KEEPERS, Log, Member, Step, Which, WritePlan, draft::Draft, upkeep};
 use crate::values::KEYS;
 
-/// The first two members. Both have a lasting key and a public address.
-const KEEPERS: [usize; 2] = [0, 1];
 pub(crate) const LONGEST_CUT: Duration = Duration::from_secs(600);
 /// What a device may have as `values.keys`.
 const FILTERS: [&[&str]; 3] = [&["door"], &["slow/#"], &["light", "slow/+"]];
@@ -46,6 +44,12 @@ pub(super) fn workload(draft: &mut Draft) {
     draft.after(&[0], KEEPERS.map(Step::Start));
     draft.at += 20_000;
     work(draft, &devices);
+    // A seed with both power cuts and many events of upkeep would take a minute.
+    let has_much_upkeep = draft.scenario.features.iter().filter(|it| it.concerns_fleets()).count() > 2;
+    if has_much_upkeep {
+        return upkeep::add(draft, &devices);
+    }
+
     for _ in draft.times(1..3) {
         cut_power(draft, &devices);
         draft.at += RECOVERY;
@@ -54,6 +58,7 @@ pub(super) fn workload(draft: &mut Draft) {
     if draft.chance(0.6) {
         start_before_keepers(draft, &devices);
     }
+    upkeep::add(draft, &devices);
 }
 
 /// All machines stop. The devices start first, and meet each other or a dashboard. Then one keeper is alone with them.

@@ -7,6 +7,7 @@ mod features;
 mod files;
 mod fleets;
 mod options;
+mod upkeep;
 mod values;
 mod workloads;
 
@@ -29,6 +30,8 @@ use crate::{bugs::Bug, machine::Nat, values::is_match};
 
 /// `delivery.log_size` of a member with a small cache.
 pub(crate) const SMALL_CACHE: usize = 8000;
+/// The keepers of a fleet are its first two members. Both have a lasting key and a public address.
+const KEEPERS: [usize; 2] = [0, 1];
 /// The timeout of a caller that does not give up.
 pub(crate) const PATIENT: Duration = Duration::from_secs(600);
 
@@ -103,6 +106,8 @@ pub(crate) struct Member {
     pub(crate) log: Option<Log>,
     /// Whether each of its processes has the same key.
     pub(crate) keeps_key: bool,
+    /// Otherwise, which of its processes have that key, counted from 0.
+    pub(crate) runs_with_key: Range<usize>,
     /// The member whose key it has, which has left for good before this one starts.
     pub(crate) predecessor: Option<usize>,
     /// What the owner of a managed topic grants it.
@@ -124,6 +129,8 @@ pub(crate) struct Member {
     pub(crate) only_publishes: bool,
     /// Whether its program subscribes and watches all values, although it is a leaf.
     pub(crate) is_reading_leaf: bool,
+    /// Whether it is a leaf whose only subscriber takes a few events a second.
+    pub(crate) is_steady_reader: bool,
     /// The members in `delivery.keepers`.
     pub(crate) named_keepers: Vec<usize>,
     /// `log.outbox`.
@@ -161,6 +168,7 @@ impl Default for Member {
         Self {
             log: None,
             keeps_key: false,
+            runs_with_key: 0..0,
             predecessor: None,
             role: Role::Writer,
             conduct: Conduct::Correct,
@@ -177,6 +185,7 @@ impl Default for Member {
             has_state_dir: false,
             only_publishes: false,
             is_reading_leaf: false,
+            is_steady_reader: false,
             named_keepers: Vec::new(),
             is_outbox: false,
             value_filters: &[],
@@ -270,7 +279,11 @@ pub(crate) enum Step {
     Restore(usize),
     Harm(usize, Target, FileFault),
     DamagePage(usize),
+    /// Erases a page that has a part of the log's index.
+    DamageIndex(usize),
     DamageList(usize),
+    /// The member keeps its key, and loses all files of its log.
+    ReplaceDisk(usize),
     MoveLog(usize, Move),
     /// Calls `backup`, and replaces the log with that file.
     BackUp(usize),

@@ -92,6 +92,22 @@ impl World<'_> {
         }
     }
 
+    pub(super) fn damage_index(&mut self, who: usize) {
+        self.kill(who);
+        let log = self.log_file(who);
+        if pages::damage_index(&mut lock(&self.machines[who].disk), &log) {
+            self.note_harm(who, Harm::Page);
+        }
+    }
+
+    pub(super) fn replace_disk(&mut self, who: usize) {
+        self.kill(who);
+        for path in self.files_of_log(who) {
+            lock(&self.machines[who].disk).delete(&path);
+        }
+        self.note_harm(who, Harm::Replaced);
+    }
+
     pub(super) fn damage_list(&mut self, who: usize) {
         self.kill(who);
         let log = self.log_file(who);
@@ -112,9 +128,7 @@ impl World<'_> {
     pub(super) fn replace_failing_logs(&mut self) {
         for who in 0..self.machines.len() {
             if self.has_failing_log(who) {
-                self.kill(who);
-                self.files_of_log(who).iter().for_each(|path| lock(&self.machines[who].disk).delete(path));
-                self.note_harm(who, Harm::Replaced);
+                self.replace_disk(who);
                 self.start(who);
             }
         }

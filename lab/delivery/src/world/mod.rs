@@ -91,6 +91,11 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
             extension: None,
         });
     }
+    // On another disk, a log that has grown before would go on writing within its files.
+    for machine in &machines {
+        lock(&machine.disk).is_copy_on_write = scenario.has(Feature::FullKeeperDisk);
+    }
+
     let owner = machines[0].key.public();
     let mut world = World {
         scenario,

@@ -51,10 +51,24 @@ pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> Option<&'static str> 
     Some(corrupt)
 }
 
+/// Fills the page that has the first row of the index with zeros. Returns false if the file has no such row.
+pub(super) fn damage_index(disk: &mut Disk, path: &Path) -> bool {
+    let mut bytes = disk.read(path).unwrap_or_default().to_vec();
+    let Layout { pages, index_row: Some(row), .. } = Layout::of(&bytes) else { return false };
+    for (start, length) in pages {
+        let page = bytes.get_mut(start..start + length).unwrap_or_default();
+        if page.windows(row.len()).any(|window| window == row) {
+            page.fill(0);
+        }
+    }
+    disk.overwrite(path, &bytes);
+    true
+}
+
 /// Changes two bytes of each named record, such as the access list, in each page that has it. Returns false if the file has none.
 pub(super) fn damage_list(disk: &mut Disk, path: &Path) -> bool {
     let bytes = disk.read(path).unwrap_or_default().to_vec();
-    let Layout { pages, records } = Layout::of(&bytes);
+    let Layout { pages, records, .. } = Layout::of(&bytes);
     for sealed in &records {
         for (start, length) in &pages {
             let page = bytes.get(*start..start + length).unwrap_or_default();
@@ -76,6 +90,8 @@ struct Layout {
     pages: BTreeMap<usize, usize>,
     /// The sealed values of the named records.
     records: BTreeSet<Vec<u8>>,
+    /// The sealed value of the first row of the index.
+    index_row: Option<Vec<u8>>,
 }
 
 impl Layout {
@@ -104,6 +120,9 @@ impl Layout {
             for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table.name()))?.iter()? {
                 let (key, value) = row?;
                 // files.md has the layout.
+                if table.name() == "sessions" && !value.value().is_empty() {
+                    lock(layout).index_row.get_or_insert_with(|| value.value().to_vec());
+                }
                 if matches!(table.name(), "records" | "copies") && matches!(key.value().first(), Some(1 | 2)) {
                     lock(layout).records.extend((!value.value().is_empty()).then(|| value.value().to_vec()));
                 }

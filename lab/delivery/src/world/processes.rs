@@ -90,7 +90,9 @@ impl World<'_> {
         let named_keepers = &self.scenario.members[who].named_keepers;
         let named_keepers = named_keepers.iter().map(|keeper| self.machines[*keeper].key.public()).collect();
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
-        let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
+        let run = lock(&self.trace).processes.iter().filter(|process| process.member == who).count();
+        let has_lasting_key = member.keeps_key || member.runs_with_key.contains(&run);
+        let key = if has_lasting_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
         process.set_nat(self.scenario.nats.get(who).copied().flatten());
         let (start, processes) = (self.network.start, &mut lock(&self.trace).processes);

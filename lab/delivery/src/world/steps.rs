@@ -82,6 +82,8 @@ impl World<'_> {
             }
             Step::Harm(who, target, fault) => self.harm(who, target, fault),
             Step::DamagePage(who) => self.damage_page(who),
+            Step::DamageIndex(who) => self.damage_index(who),
+            Step::ReplaceDisk(who) => self.replace_disk(who),
             Step::DamageList(who) => self.damage_list(who),
             Step::MoveLog(who, how) => self.move_log(who, how),
             Step::BackUp(who) => self.command(who, Command::BackUp),

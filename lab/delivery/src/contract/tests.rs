@@ -1,0 +1,199 @@
+//! Each rule fails a run that breaks it, and passes the nearest run that keeps it.
+
+use std::{collections::BTreeSet, ops::Range, rc::Rc, time::Duration};
+
+use dtt_core::{EndpointId, MessageId, SecretKey, SyncOutcome};
+
+use crate::{
+    disks::{Audit, Contents, Has, Table},
+    machine::Contact,
+    scenario::{Log, Member, Scenario},
+    trace::{Operation, OperationKind, Outcome, Process, Published, Sample, Seen, SyncResult, Trace},
+    values::{Occasion, Reading, Snapshot, Stamp, Write},
+};
+
+const KEEPER: usize = 0;
+const SENSOR: usize = 1;
+/// A keeper that has stopped at 5 s.
+const GONE: usize = 2;
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn key(seed: usize) -> EndpointId {
+    SecretKey::from_bytes(&[seed as u8; 32]).public()
+}
+
+/// The sensor has published it at 10 s, under an earlier key.
+fn reading() -> MessageId {
+    MessageId::new(key(9), 1, 0)
+}
+
+/// A sensor starts at 20 s, and is a keeper's neighbor until 100 s.
+struct Run {
+    scenario: Scenario,
+    trace: Trace,
+    /// The machines whose disks have the reading and all values.
+    holders: Vec<usize>,
+}
+
+impl Run {
+    fn new(holders: &[usize]) -> Self {
+        let keeper = Member { log: Some(Log::default()), ..Member::default() };
+        let sensor = Member { is_outbox: true, only_publishes: true, ..keeper.clone() };
+        let members = vec![keeper.clone(), sensor, keeper];
+
+        let process = |member| Process { member, id: Some(key(member)), ..Process::default() };
+        let started = seconds(20);
+        let processes = vec![
+            process(KEEPER),
+            Process { started, joined: Some(started), first_neighbor: Some(key(KEEPER)), ..process(SENSOR) },
+            Process { killed: Some(seconds(5)), ..process(GONE) },
+        ];
+        let sample = |at| Sample {
+            at: seconds(at),
+            components: [(KEEPER, KEEPER), (SENSOR, KEEPER)].into(),
+            neighbors: [(KEEPER, SENSOR)].into(),
+            ..Sample::default()
+        };
+        let at = seconds(10);
+        let hash = blake3::hash(b"");
+        let published = Published { process: SENSOR, began: at, at, size: 20, hash, flushed: true, may_be_lost: false };
+        let trace = Trace {
+            processes,
+            published: [(reading(), published)].into(),
+            samples: (0..=100).map(sample).collect(),
+            contacts: vec![Contact { machine: SENSOR, peer: KEEPER, open: started..Duration::MAX }],
+            ..Trace::default()
+        };
+        Self { scenario: Scenario { members, ..Scenario::default() }, trace, holders: holders.to_vec() }
+    }
+
+    /// The sensor's call begins at 40 s, and succeeds after so many seconds.
+    fn calling(mut self, kind: OperationKind, took: u64) -> Self {
+        let time = seconds(40)..seconds(40 + took);
+        self.trace.operations.push(Operation { process: SENSOR, kind, time, outcome: Outcome::Done });
+        self
+    }
+
+    fn syncing(mut self, outcome: SyncOutcome) -> Self {
+        let time = seconds(40)..seconds(41);
+        self.trace.syncs.push(SyncResult { process: SENSOR, time, outcome, keeper_answered: true });
+        self
+    }
+
+    fn with_declining_keeper(mut self) -> Self {
+        self.scenario.members[KEEPER].max_payload = 10;
+        self
+    }
+
+    fn broken_rule(&self) -> Option<u8> {
+        let violations = super::check(&self.scenario, &self.trace, self);
+        assert!(violations.len() <= 1, "{violations:?}");
+        violations.first().map(|it| it["contract ".len()..][..1].parse().unwrap())
+    }
+}
+
+impl Audit for Run {
+    fn log(&self, member: usize, _: Duration) -> Contents {
+        Rc::new(BTreeSet::from_iter(self.holders.contains(&member).then(reading)))
+    }
+
+    fn values(&self, member: usize, _: Duration) -> Table {
+        let writes = self.trace.values.writes.iter().filter(|_| self.holders.contains(&member));
+        Rc::new(Snapshot::partial(writes.map(|write| write.stamp.clone()).collect(), 0))
+    }
+
+    fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, _: Duration) -> bool {
+        self.log(member, time.end).contains(id)
+    }
+
+    fn backup(&self, _: usize, _: Duration) -> Contents {
+        unreachable!("no rule concerns a backup")
+    }
+
+    fn had_but_for_damage(&self, _: usize, _: Duration, _: Range<Duration>, _: Has<'_>) -> bool {
+        unreachable!("no rule covers undetected damage")
+    }
+}
+
+#[test]
+fn a_confirmation_needs_as_many_disks_as_stores() {
+    let confirming = |holders, stores| Run::new(holders).calling(OperationKind::Confirm(reading(), stores), 1);
+    assert_eq!(confirming(&[KEEPER], 1).broken_rule(), None);
+    assert_eq!(confirming(&[SENSOR], 1).broken_rule(), Some(1));
+    assert_eq!(confirming(&[KEEPER, SENSOR], 2).broken_rule(), Some(1));
+}
+
+#[test]
+fn a_complete_sync_needs_earlier_runs_at_a_keeper_that_has_answered() {
+    let complete = |holders| Run::new(holders).syncing(SyncOutcome::Complete);
+    assert_eq!(complete(&[SENSOR, KEEPER]).broken_rule(), None);
+    assert_eq!(complete(&[SENSOR, GONE]).broken_rule(), Some(2));
+    assert_eq!(complete(&[SENSOR]).with_declining_keeper().broken_rule(), None);
+    assert_eq!(complete(&[]).broken_rule(), None);
+}
+
+#[test]
+fn no_call_waits_long_beside_a_working_keeper() {
+    for kind in [OperationKind::Confirm(reading(), 1), OperationKind::Sync, OperationKind::Values] {
+        assert_eq!(Run::new(&[KEEPER]).calling(kind, 15).broken_rule(), None);
+        assert_eq!(Run::new(&[KEEPER]).calling(kind, 18).broken_rule(), Some(3));
+    }
+
+    let mut run = Run::new(&[KEEPER]).calling(OperationKind::Sync, 18);
+    run.scenario.members[SENSOR].named_keepers = vec![GONE];
+    assert_eq!(run.broken_rule(), None);
+}
+
+#[test]
+fn a_filtered_leaf_proves_no_absence_while_a_named_member_is_silent() {
+    let mut run = Run::new(&[]).calling(OperationKind::Values, 1);
+    let occasion = Occasion::Values(seconds(40));
+    run.trace.values.readings.push(Reading { process: SENSOR, at: seconds(41), occasion, table: Snapshot::default() });
+    run.scenario.members[KEEPER] = Member { only_publishes: true, value_filters: &["light"], ..Member::default() };
+    assert_eq!(run.broken_rule(), None);
+
+    run.scenario.ticket_members = vec![GONE];
+    assert_eq!(run.broken_rule(), Some(4));
+}
+
+#[test]
+fn an_outbox_reports_only_what_it_has_lost_or_a_keeper_has_declined() {
+    let losing = |holders| Run::new(holders).syncing(SyncOutcome::MessagesLost);
+    assert_eq!(losing(&[SENSOR]).broken_rule(), Some(5));
+    assert_eq!(losing(&[SENSOR]).with_declining_keeper().broken_rule(), None);
+    assert_eq!(losing(&[]).broken_rule(), None);
+}
+
+#[test]
+fn a_write_on_a_connected_keepers_disk_is_not_unconfirmed() {
+    for (holder, rule) in [(KEEPER, Some(5)), (GONE, None)] {
+        let mut run = Run::new(&[holder]).syncing(SyncOutcome::ValuesUnconfirmed);
+        run.trace.values.writes.push(Write {
+            process: SENSOR,
+            stamp: Stamp::new("door", key(SENSOR), Some(b"open")),
+            stores: None,
+            earlier_operations: 0,
+            time: seconds(30)..seconds(30),
+            outcome: Some(Outcome::Done),
+            has_happened: Some(true),
+            flushed: true,
+            may_be_lost: false,
+        });
+        assert_eq!(run.broken_rule(), rule);
+    }
+}
+
+#[test]
+fn no_report_stands_for_a_message_of_the_history_that_a_neighbor_has() {
+    let message = Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER) };
+    for (holder, seen, rule) in [(KEEPER, message, None), (KEEPER, Seen::Lagged, Some(6)), (GONE, Seen::Lagged, None)] {
+        let mut run = Run::new(&[holder]);
+        run.scenario.members[SENSOR].wants_history = true;
+        run.scenario.members[SENSOR].is_steady_reader = true;
+        run.trace.processes[SENSOR].steady = vec![(seconds(21), seen), (seconds(22), Seen::HistoryEnd)];
+        assert_eq!(run.broken_rule(), rule);
+    }
+}
