@@ -338,7 +338,7 @@ def languages() -> list[Suite]:
     programs = tuple(f"{language}/long" for language in LANGUAGES)
     return [
         *suites,
-        c("released/programs", "tools/test/released"),
+        c("released/programs", "tools/test/released", probe=lambda: missing("c++", "pkg-config") or lacks_history()),
         c("conformance/cpp", "tools/test/c conformance", weight=0.5),
         step("conformance/rust", "tests/conformance/run.py", BUILT / "dtt-conformance", weight=0.5),
         script("packages", "tools/test/packages", needs=programs, tools="bsdtar pkg-config"),
