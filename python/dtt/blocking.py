@@ -491,14 +491,14 @@ class Node(BaseNode):
 
         .. code-block:: python
 
-            hers = ada.join("home", secret="our secret")
+            hers = ada.join("home", secret="our secret", options=f"delivery.keepers={bob.id}")
             his = bob.join("home", secret="our secret", log="bob.log")
             hers.broadcast("door open")
 
             report = ada.sync_report(30)
             while report.outcome in ("timed_out", "interrupted", "keeper_lost"):
                 report = ada.sync_report(30)
-            print(report.outcome, report.keeper_answered)  # prints: complete True
+            print(report.outcome)  # prints: complete
         """
         return SyncReport(*_wait.block(self._running().sync_report(seconds("timeout", timeout))))
 

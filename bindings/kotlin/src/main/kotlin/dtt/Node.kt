@@ -193,8 +193,10 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      * "messages_lost", and the next can be complete without those messages. The other outcomes are "table_full",
      * "values_unconfirmed", "topic_closed" and "log_failed", and later versions may add more.
      *
-     * Members without a log can complete the call too. If you depend on a keeper, name it in `delivery.keepers`, or
-     * check `keeperAnswered`, which says whether one has answered on every topic.
+     * A member that has a message only in memory can complete the call too. `keeperAnswered` says whether a keeper has
+     * answered on every topic, and is true even if that keeper has declined the message. So delete your own copy only
+     * after the topic's `confirm` has succeeded for one or more stores, or after a complete call with
+     * `delivery.keepers` set to keepers other than this node.
      *
      * A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds
      * to the time limit.
