@@ -195,8 +195,8 @@ func WithDHTRequestTimeout(value time.Duration) TopicOption {
 	return setting{"dht.request_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDHTPort sets the option `dht.port`. The UDP port of the DHT client; 0 takes any free port. By default it is 6881
-// if that port is free, and any other if not. Limits: 0 to 65535.
+// WithDHTPort sets the option `dht.port`. The UDP port of the DHT client; 0 takes any free port. By default the client
+// takes any free port, and a server takes 6881 if that port is free. Limits: 0 to 65535.
 func WithDHTPort(value uint16) TopicOption {
 	return setting{"dht.port", strconv.Itoa(int(value))}.ofTopic()
 }

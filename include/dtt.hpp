@@ -652,8 +652,8 @@ public:
     // The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
     // delay. Default: 1s. Limits: 1ms to 365d.
     config &dht_request_timeout(duration value) { return set("dht.request_timeout", detail::time(value)); }
-    // The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
-    // other if not.
+    // The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+    // takes 6881 if that port is free.
     config &dht_port(std::uint16_t value) { return set("dht.port", std::to_string(value)); }
     // The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
     config &dht_bind_address(const std::string &value) { return set("dht.bind_address", value); }

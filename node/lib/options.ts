@@ -30,8 +30,8 @@ export interface DhtOptions {
    */
   requestTimeout?: Duration;
   /**
-   * The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any other if
-   * not. Limits: 0 to 65535.
+   * The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+   * takes 6881 if that port is free. Limits: 0 to 65535.
    */
   port?: number | 'default';
   /** The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces. */

@@ -51,8 +51,8 @@ class DhtConfig(Options, prefix="dht."):
     """The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
     delay. Limits: 1ms to 365d."""
     port: int | None = None
-    """The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
-    other if not."""
+    """The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+    takes 6881 if that port is free."""
     bind_address: str | None = None
     """The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces."""
     server_mode: bool = False

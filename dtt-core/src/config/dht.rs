@@ -24,8 +24,8 @@ settings! {
         /// The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
         /// delay.
         request_timeout: Duration = "1s" within INTERVAL;
-        /// The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any other
-        /// if not.
+        /// The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+        /// takes 6881 if that port is free.
         port: Option<u16> = "default";
         /// The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
         bind_address: Option<Ipv4Addr> = "default";

@@ -36,8 +36,8 @@ pub struct DhtConfig {
     /// delay. Default: 1s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub request_timeout: Option<Millis>,
-    /// The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
-    /// other if not.
+    /// The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+    /// takes 6881 if that port is free.
     #[uniffi(default = None)]
     pub port: Option<u16>,
     /// The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.

@@ -5194,8 +5194,8 @@ public struct DhtConfig: Equatable, Hashable {
      */
     public var requestTimeout: Millis?
     /**
-     * The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
-     * other if not.
+     * The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+     * takes 6881 if that port is free.
      */
     public var port: UInt16?
     /**
@@ -5236,8 +5236,8 @@ public struct DhtConfig: Equatable, Hashable {
          * delay. Default: 1s. Limits: 1ms to 365d.
          */requestTimeout: Millis? = nil,
         /**
-         * The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
-         * other if not.
+         * The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+         * takes 6881 if that port is free.
          */port: UInt16? = nil,
         /**
          * The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.

@@ -9084,8 +9084,8 @@ data class DhtConfig (
     val `requestTimeout`: Millis? = null
     ,
     /**
-     * The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
-     * other if not.
+     * The UDP port of the DHT client; 0 takes any free port. By default the client takes any free port, and a server
+     * takes 6881 if that port is free.
      */
     val `port`: kotlin.UShort? = null
     ,
