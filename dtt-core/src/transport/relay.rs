@@ -18,7 +18,7 @@ use iroh::{
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use url::Url;
 
-use super::{platform, relay_choice::RelayChoice, relay_fault::Fault, relay_list::RelayList};
+use super::{peer_relays::peer_config, platform, relay_choice::RelayChoice, relay_fault::Fault, relay_list::RelayList};
 use crate::{
     base::error::{Error, Result},
     config::parse,
@@ -96,7 +96,7 @@ impl RelayAccess {
         peer: EndpointId,
     ) -> impl Future<Output = Result<(), Fault>> + use<> {
         let own = self.list.configs().find(|config| config.url == relay);
-        let relay = own.map_or_else(|| RelayConfig::new(relay, None), Arc::unwrap_or_clone);
+        let relay = own.map_or_else(|| peer_config(&relay), Arc::unwrap_or_clone);
         platform::ping_through_relay(&self.pings, endpoint, relay, self.proxy.clone(), peer)
     }
 }
