@@ -393,7 +393,7 @@ def other_builds() -> list[Suite]:
             tools="cargo-fuzz g++",
             probe=partial(missing, "cargo-fuzz", "c++"),
         ),
-        builds("rust/unlocked", "tools/test/unlocked"),
+        builds("rust/unlocked", "tools/test/unlocked", tools="iroh-relay", probe=partial(missing, "iroh-relay")),
         Suite("rust/doctests", [CARGO, "test", "--workspace", "--doc", "--locked"]),
     ]
 
