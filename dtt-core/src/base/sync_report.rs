@@ -58,10 +58,4 @@ impl SyncOutcome {
             Self::MessagesLost => "messages_lost",
         }
     }
-
-    /// The outcome of two parts of a call. A loss hides all others, since no later call reports it.
-    #[cfg(feature = "net")]
-    pub(crate) fn and(self, other: Self) -> Self {
-        std::cmp::max_by_key(self, other, |outcome| *outcome as u8)
-    }
 }

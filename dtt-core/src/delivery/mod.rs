@@ -54,4 +54,4 @@ pub(crate) use self::{
     response_timer::ResponseTimer,
     service::Delivery,
 };
-pub(crate) use replica::{Demand, LinkView, OpenLink, Outbox, Stamp, TableKind, confirmation};
+pub(crate) use replica::{Demand, LinkView, OpenLink, Stamp, TableKind, UnansweredMessages, confirmation};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     access::Access,
-    delivery::{Delivery, Publisher, Stamp},
+    delivery::{Delivery, Publisher},
     discovery::KeepersInLog,
     gossip::{Gossip, Sender},
     peers::{Control, Handlers},
@@ -36,15 +36,6 @@ pub(crate) struct Features {
 }
 
 impl Features {
-    /// See [`crate::SyncReport::keeper_answered`].
-    pub(super) fn has_keeper_answered(&self, since: Stamp) -> bool {
-        let values = self.values.are_writes_stored();
-        let replica = self.delivery.replica();
-        let receipts = [replica.is_newest_stored(), values];
-        let is_all_stored = receipts.contains(&Some(true)) && !receipts.contains(&Some(false));
-        replica.has_keeper_answered(since) || !replica.syncs_by_catch_up() && is_all_stored
-    }
-
     /// Whether some member has acknowledged each of this node's messages and writes. It asks nobody.
     pub(super) fn has_receipts_for_all(&self) -> bool {
         self.delivery.has_receipts_for_all() && self.values.has_receipts_for_all()

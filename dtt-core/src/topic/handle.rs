@@ -7,6 +7,7 @@ mod members;
 mod publishing;
 mod requests;
 mod starting;
+mod syncing;
 mod values;
 mod weak;
 
@@ -38,7 +39,7 @@ use crate::{
     wire::{TopicId, v2::Ticket},
 };
 
-pub(crate) use self::{background::TopicSync, weak::WeakTopic};
+pub(crate) use self::{syncing::TopicSync, weak::WeakTopic};
 
 /// A topic that has been joined. Cheap to clone, and usable from any thread.
 ///

@@ -8,6 +8,7 @@ mod features;
 mod handle;
 mod parts;
 mod send_order;
+mod sync;
 mod timers;
 mod v2;
 mod version;
@@ -17,5 +18,6 @@ pub(crate) use self::{
     closer::Closer,
     handle::{TopicSync, WeakTopic},
     parts::Parts,
+    sync::SyncEnd,
     version::{Inbound, NodeServices, Outbound, Stack, Version},
 };

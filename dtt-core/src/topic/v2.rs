@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     access::{Access, AccessState},
-    base::{error::Result, sync_report::SyncOutcome, task, time::timeout},
-    delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent, load_history},
+    base::{error::Result, task, time::timeout},
+    delivery::{DeliveryDriver, Gate, Publisher, SearchEvent, load_history},
     discovery::{
         KeepersInLog,
         findings::{Findings, KnownKeeper},
@@ -195,19 +195,6 @@ impl Outbound for Features {
     fn fill_stats(&self, stats: &mut TopicStats) {
         self.delivery.fill_stats(stats);
         self.values.fill_stats(stats);
-    }
-
-    fn sync(&self) -> BoxFuture<'_, (Outbox, SyncOutcome)> {
-        Box::pin(async {
-            let ((outbox, messages), values) = future::join(self.delivery.sync(), self.values.sync()).await;
-            let mut outcome = messages.and(values);
-            if let Some(log) = &self.delivery.log
-                && log.flush().await.is_err()
-            {
-                outcome = outcome.and(SyncOutcome::LogFailed);
-            }
-            (outbox, outcome)
-        })
     }
 
     fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {

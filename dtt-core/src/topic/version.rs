@@ -15,8 +15,8 @@ use iroh_gossip::{api, proto::Scope};
 use super::{features::Features, parts::Parts};
 use crate::{
     access::Sources,
-    base::{error::Result, sync_report::SyncOutcome},
-    delivery::{Outbox, SearchEvent},
+    base::error::Result,
+    delivery::SearchEvent,
     discovery::{
         KeySchedule,
         findings::{Findings, KnownKeeper},
@@ -66,11 +66,6 @@ pub(crate) trait Outbound: Debug + Send + Sync {
     }
 
     fn fill_stats(&self, _stats: &mut TopicStats) {}
-
-    /// Exchanges all that is pending with other members. Returns the messages that it has answered for.
-    fn sync(&self) -> BoxFuture<'_, (Outbox, SyncOutcome)> {
-        ready((Outbox::new(), SyncOutcome::Complete)).boxed()
-    }
 
     /// Begins to close, and waits for a part of `close_timeout` until others have what they need of this node.
     fn drain(&self, _close_timeout: Duration) -> BoxFuture<'_, ()> {

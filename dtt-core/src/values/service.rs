@@ -59,6 +59,15 @@ pub(crate) struct Values {
     lookups: Semaphore,
 }
 
+/// The values' part of a call of `sync`.
+#[derive(Debug)]
+pub(crate) struct SyncedValues {
+    /// How the replica has ended the catch-up on values.
+    pub(crate) catch_up: SyncOutcome,
+    pub(crate) has_stranded_write: bool,
+    pub(crate) is_table_full: bool,
+}
+
 #[derive(Debug)]
 struct State {
     machine: Machine,
@@ -366,7 +375,7 @@ impl Values {
     }
 
     /// Waits until this node has caught up, and each of its writes is confirmed or stranded.
-    pub(crate) async fn sync(&self) -> SyncOutcome {
+    pub(crate) async fn sync(&self) -> SyncedValues {
         let catch_up = async {
             if self.read(|machine| *machine.interest() != Interest::OwnKeys) {
                 self.ask_sources(None, Purpose::Sync).await
@@ -376,16 +385,17 @@ impl Values {
                 (Answer::Done, SyncOutcome::Complete)
             }
         };
-        let ((caught_up, mut outcome), handed_over) = join(catch_up, self.call(Goal::Sync)).await;
-        if handed_over == Answer::Stranded {
+        let ((caught_up, catch_up), handed_over) = join(catch_up, self.call(Goal::Sync)).await;
+
+        let has_stranded_write = handed_over == Answer::Stranded;
+        if has_stranded_write {
             tracing::warn!(target: "dtt::topic", "no reachable member takes this node's values");
-            outcome = outcome.and(SyncOutcome::ValuesUnconfirmed);
         }
-        if caught_up == Answer::TableFull {
+        let is_table_full = caught_up == Answer::TableFull;
+        if is_table_full {
             tracing::warn!(target: "dtt::topic", "values of other members exceed values.size");
-            outcome = outcome.and(SyncOutcome::TableFull);
         }
-        outcome
+        SyncedValues { catch_up, has_stranded_write, is_table_full }
     }
 
     /// Fetches what other members have written to this leaf's own keys. Unlike a catch-up, it dials nobody.

@@ -27,7 +27,7 @@ use crate::{
     },
     config::TopicConfig,
     delivery::{
-        replica::{Action, Arrival, CallId, Departure, Outbox, Output, Replica, Verified},
+        replica::{Action, Arrival, CallId, Departure, Output, Replica, UnansweredMessages, Verified},
         timers::ms,
     },
     store::{LogIndex, Stored},
@@ -74,7 +74,7 @@ pub struct Member {
     incomplete: VecDeque<(Duration, Verified)>,
     commit_at: Option<Duration>,
     /// What each open call of `sync` answers for.
-    outboxes: BTreeMap<u64, Outbox>,
+    outboxes: BTreeMap<u64, UnansweredMessages>,
     effects: VecDeque<Effect>,
 }
 

@@ -60,7 +60,7 @@ pub(crate) struct TaskId {
 pub(crate) type Stamp = u64;
 
 /// The messages that a call of `sync` answers for, by session. The oldest session comes first.
-pub(crate) type Outbox = Vec<(SessionId, Ranges)>;
+pub(crate) type UnansweredMessages = Vec<(SessionId, Ranges)>;
 
 /// What a catch-up on values is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use super::{
     confirmation::{self, Facts, Quorum, State},
     directory::Directory,
     index::{Index, sessions_of},
-    io::Outbox,
+    io::UnansweredMessages,
     links::{Ack, Link, Links},
 };
 use crate::{
@@ -111,16 +111,16 @@ pub(super) fn last_logged(index: &Index) -> Option<(SessionId, u64)> {
 }
 
 /// The messages that were published through this process or its log, under any key, and that no `sync` has answered for.
-pub(super) fn unanswered(index: &Index) -> Outbox {
+pub(super) fn unanswered(index: &Index) -> UnansweredMessages {
     let mut starts = index.store.answered();
     // Earlier releases recorded no answers, and their `sync` covered only the last message.
     if let Some((id, end)) = last_logged(index) {
         starts.entry(id).or_insert(end - 1);
     }
     let ranges = starts.into_iter().map(|(id, first)| (id, Ranges::of(first, published_end(index, &id))));
-    let mut outbox: Outbox = ranges.filter(|(_, numbers)| !numbers.is_empty()).collect();
-    outbox.sort_unstable_by_key(|(id, _)| (id.session, *id));
-    outbox
+    let mut unanswered: UnansweredMessages = ranges.filter(|(_, numbers)| !numbers.is_empty()).collect();
+    unanswered.sort_unstable_by_key(|(id, _)| (id.session, *id));
+    unanswered
 }
 
 /// Records that a `sync` has answered for these messages.

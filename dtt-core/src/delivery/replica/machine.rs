@@ -34,7 +34,7 @@ use super::{
     directory::Directory,
     download_reports::DownloadReports,
     index::Index,
-    io::{Action, CallId, Demand, Outbox, Output, Stamp, TableKind, TaskId},
+    io::{Action, CallId, Demand, Output, Stamp, TableKind, TaskId, UnansweredMessages},
     ledger::Ledger,
     links::{Link, Links, OpenWant},
     scheduler::{Run, Scheduler},
@@ -149,7 +149,7 @@ struct SyncCall {
     since: Millis,
     stamp: Stamp,
     /// The sessions that the call answers for, as far as a keeper's receipt may be missing.
-    unstored: Outbox,
+    unstored: UnansweredMessages,
 }
 
 /// The replica's share of a topic's statistics.

@@ -17,7 +17,7 @@ use crate::{
     },
     dht::Dht,
     node::{closing::is_taken, timers},
-    topic::{Topic, TopicSync, WeakTopic},
+    topic::{SyncEnd, Topic, TopicSync, WeakTopic},
 };
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -212,12 +212,13 @@ impl Node {
             for topic in &mut topics {
                 runs.push(topic.run());
             }
-            join_all(runs).await.into_iter().fold(SyncOutcome::Complete, SyncOutcome::and)
+            join_all(runs).await;
+            SyncEnd::AllTopicsDone
         };
-        let mut outcome = tokio::select! {
+        let end = tokio::select! {
             biased;
-            () = syncing.interrupted() => SyncOutcome::Interrupted,
-            outcome = timeout(limit, Box::pin(sync)) => outcome.unwrap_or(SyncOutcome::TimedOut),
+            () = syncing.interrupted() => SyncEnd::Interrupted,
+            end = timeout(limit, Box::pin(sync)) => end.unwrap_or(SyncEnd::TimedOut),
         };
         drop(syncing);
         let number = inner.activity.wanted.borrow().number;
@@ -226,17 +227,13 @@ impl Node {
             return Err(Error::Closed("the node"));
         }
 
-        if topics.iter().any(|topic| topic.has_closed) {
-            outcome = outcome.and(SyncOutcome::TopicClosed);
-        }
-        let keeper_answered = !topics.is_empty() && topics.iter().all(TopicSync::has_keeper_answered);
-
+        let report @ SyncReport { outcome, .. } = TopicSync::report(&topics, end);
         if reports == Reports::Take {
             // No other call may begin while it is open whether this one reports a loss.
             let _topics = OptionFuture::from((outcome == SyncOutcome::MessagesLost).then(|| inner.topics.lock())).await;
             Box::pin(TopicSync::accept(&topics, outcome)).await;
         }
-        Ok(SyncReport { outcome, keeper_answered })
+        Ok(report)
     }
 
     /// Whether the node is paused or suspended.

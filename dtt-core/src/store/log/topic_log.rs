@@ -18,7 +18,6 @@ use super::{
     cursors::Runs,
     journal::Journal,
     retention::{Retention, Time},
-    unconfirmed::Unconfirmed,
     value_index::ValueIndex,
 };
 use crate::{
@@ -147,6 +146,15 @@ pub(crate) struct Progress {
     /// Whether damage has taken some of that, and no `sync` has said so yet.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) has_lost_unconfirmed: bool,
+}
+
+/// What this node has written, and no member has confirmed.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Unconfirmed {
+    /// A digest, which is 0 if there are none.
+    pub(super) values: u64,
+    /// How many sessions have such messages.
+    pub(super) sessions: u64,
 }
 
 #[derive(Debug, Default)]

@@ -3,19 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
-use super::topic_log::{Log, State};
+use super::topic_log::{Log, State, Unconfirmed};
 use crate::{base::ids::SessionId, store::proto::Session};
-
-/// What this node has written, and no member has confirmed.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Unconfirmed {
-    /// A digest, which is 0 if there are none.
-    values: u64,
-    /// How many sessions have such messages.
-    sessions: u64,
-}
 
 impl State {
     /// Updates the summary for a commit of these sessions.

@@ -13,7 +13,7 @@ use crate::{
             catch_up::{CatchUp, Scope},
             confirmation::{Quorum, State},
             index::Phase,
-            io::{Action, CallId, Outbox, Output, Stamp, TaskId},
+            io::{Action, CallId, Output, Stamp, TaskId, UnansweredMessages},
             ledger::{self, Evidence},
             links::{Link, Subject, Upload},
             session::History,
@@ -25,19 +25,19 @@ use crate::{
 
 impl Replica {
     /// Answers `call` when this node has caught up anew, and when each of the returned messages is confirmed or stranded.
-    pub(crate) fn sync(&mut self, call: CallId) -> Outbox {
-        let outbox = ledger::unanswered(&self.index);
-        if !outbox.is_empty() {
+    pub(crate) fn sync(&mut self, call: CallId) -> UnansweredMessages {
+        let unanswered = ledger::unanswered(&self.index);
+        if !unanswered.is_empty() {
             self.note_wait();
         }
-        let mut unstored = outbox.clone();
+        let mut unstored = unanswered.clone();
         unstored.retain(|(id, numbers)| !self.is_stored(id, numbers));
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
         let stamp = self.links.tick();
         let catch_up = self.syncs_by_catch_up().then(|| CatchUp::new(stamp, Scope::Messages));
         self.syncs.insert(call, SyncCall { catch_up, since: self.now, stamp, unstored });
         self.renew_watches(|link| link.omits_acks_of(oldest));
-        outbox
+        unanswered
     }
 
     pub(crate) fn is_sync_waiting(&self) -> bool {
@@ -74,13 +74,13 @@ impl Replica {
     }
 
     /// The program has got the answer of a `sync`, so no later call answers for these messages.
-    pub(crate) fn note_answered(&mut self, outbox: &Outbox) {
-        ledger::note_answered(&mut self.index, outbox);
+    pub(crate) fn note_answered(&mut self, unanswered: &UnansweredMessages) {
+        ledger::note_answered(&mut self.index, unanswered);
     }
 
     /// The program has not got that answer after all.
-    pub(crate) fn note_unanswered(&mut self, outbox: &Outbox) {
-        ledger::note_unanswered(&mut self.index, outbox);
+    pub(crate) fn note_unanswered(&mut self, unanswered: &UnansweredMessages) {
+        ledger::note_unanswered(&mut self.index, unanswered);
     }
 
     /// The caller has stopped waiting.

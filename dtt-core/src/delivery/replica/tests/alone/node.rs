@@ -8,7 +8,9 @@ use crate::{
     base::now::Now,
     delivery::{
         harness::MemoryLog,
-        replica::{Action, Arrival, CallId, Departure, Outbox, Replica, SearchEvent, TaskId, Verified, WantEnd},
+        replica::{
+            Action, Arrival, CallId, Departure, Replica, SearchEvent, TaskId, UnansweredMessages, Verified, WantEnd,
+        },
     },
     gossip::Flow,
     wire::v2::replication::{Capacity, Hello, SearchStatus, Update, Watch, WatchRequest},
@@ -38,7 +40,7 @@ pub(super) struct Node {
     keepers: BTreeMap<u8, bool>,
     tasks: BTreeMap<u64, String>,
     /// What each call of `sync` answers for.
-    outboxes: BTreeMap<u64, Outbox>,
+    outboxes: BTreeMap<u64, UnansweredMessages>,
     pub(super) flows: Vec<(u8, Flow)>,
     pub(super) addresses: Vec<(u8, Vec<u8>)>,
 }
