@@ -137,6 +137,7 @@ impl Faulty {
                 only_authors: None,
                 has_other_host: false,
                 wants_downloads: false,
+                has_earlier_ids: false,
                 ack_mode: Default::default(),
             }
             .to_bytes(),

@@ -94,6 +94,7 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
                 only_authors: None,
                 has_other_host: false,
                 wants_downloads: false,
+                has_earlier_ids: false,
                 ack_mode: AckMode::Prompt,
             };
             Request::Watch(watch.to_bytes())

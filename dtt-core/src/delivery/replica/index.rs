@@ -119,6 +119,8 @@ pub(super) struct Index {
     /// The sessions of which an envelope was verified, and those of which live subscribers have got anything.
     proven: ByAuthor,
     emitted: ByAuthor,
+    /// The sessions with received messages that the log may not have written yet.
+    appended: BTreeSet<SessionId>,
     horizon: Option<Horizon>,
     /// Sessions up to this time were dropped, mere claims included.
     dropped_until: Option<Millis>,
@@ -169,6 +171,7 @@ impl Index {
             blocked: ByAuthor::default(),
             proven: ByAuthor::default(),
             emitted: ByAuthor::default(),
+            appended: BTreeSet::new(),
             horizon: None,
             dropped_until: None,
             waiting_bytes: 0,
@@ -196,18 +199,21 @@ impl Index {
         self.interest != Interest::Acknowledgments
     }
 
-    /// Whether other logs are told of a session whatever its age. An outbox tells them only of what it still has to hand over.
+    /// Whether other logs are told of a session whatever its age. A leaf that has stopped forwarding leaves out what it has only forwarded.
     pub(super) fn offers_to_logs(&self, id: &SessionId, session: &Session) -> bool {
-        let is_unstored = || {
-            self.store.read_receipts(id, |receipts| {
-                // A receipt does not say whose it is, so only `answered` shows that a named keeper needs nothing.
-                let awaits_named = !self.config.keepers().is_empty() && receipts.answered < Some(session.end());
-                awaits_named || !Ranges::of(0, session.end()).without(&receipts.stored).is_empty()
-            })
-        };
-        let is_offered =
-            self.takes_messages() || id.author == self.own.author || self.store.has_published(id) && is_unstored();
+        let is_offered = self.takes_messages() || id.author == self.own.author || self.store.logged(id, |_| true);
         is_offered && (session.is_pending() || !self.store.held(id).is_empty())
+    }
+
+    /// The received messages of all authors but one that wait for the disk.
+    pub(super) fn unwritten_beside(&self, author: PeerId) -> Vec<(SessionId, Ranges)> {
+        let others = self.appended.iter().filter(|id| id.author != author);
+        others.map(|id| (*id, self.store.logged(id, |it| it.unwritten.clone()))).collect()
+    }
+
+    /// The log may have committed.
+    pub(super) fn forget_written(&mut self) {
+        self.appended.retain(|id| self.store.logged(id, |it| !it.unwritten.is_empty()));
     }
 
     pub(super) fn wants_history(&self) -> bool {

@@ -31,11 +31,14 @@ pub(super) struct Ledger {
     conflicts: BTreeSet<(SessionId, PeerId)>,
     /// Whether the options say that this node's messages are meant for a keeper.
     expects_keeper: bool,
+    /// The option `log.outbox`.
+    pub(super) is_outbox: bool,
 }
 
 impl Ledger {
     pub(super) fn new(config: &TopicConfig) -> Self {
-        Self { expects_keeper: config.log().outbox() || !config.delivery().keepers().is_empty(), ..Self::default() }
+        let is_outbox = config.log().outbox();
+        Self { is_outbox, expects_keeper: is_outbox || !config.delivery().keepers().is_empty(), ..Self::default() }
     }
 
     pub(super) fn has_conflict(&self, id: SessionId, peer: PeerId) -> bool {
@@ -74,13 +77,6 @@ impl Ledger {
 
         let acknowledged = have.confirmed.with(&have.trimmed).within(&published);
         record(index, id, is_keeper, &acknowledged);
-
-        // An outbox would otherwise offer each earlier run until the next `sync`, which its program may never call.
-        let is_named = is_keeper && index.config.keepers().iter().any(|keeper| *keeper.as_bytes() == peer);
-        let is_earlier_run = id.author != index.own.author && !index.takes_messages();
-        if is_named && is_earlier_run && acknowledged == published {
-            note_answered(index, &[(id, acknowledged)]);
-        }
 
         if let Some(watch) = watch {
             watch.acks.entry(id).or_default().update(now, have, &published);
@@ -359,7 +355,11 @@ impl Facts for Messages<'_> {
         }
 
         let has_absent_keeper = directory.known(PeerKind::Keeper).any(|keeper| !links.is_reconciled(&keeper));
-        has_absent_keeper || directory.is_ticket_unanswered(links)
+        // Only a keeper can decline an outbox's message, whether or not the outbox has ever heard of a keeper.
+        let is_id_reused = ledger.conflicts.iter().any(|(id, _)| id == self.id);
+        let has_keeper = links.any_active(|link| link.is_keeper() && link.is_reconciled());
+        let awaits_first_keeper = ledger.is_outbox && !has_keeper && !is_id_reused;
+        has_absent_keeper || awaits_first_keeper || directory.is_ticket_unanswered(links)
     }
 
     fn may_be_stored(&self) -> bool {

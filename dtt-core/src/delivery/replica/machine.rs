@@ -5,7 +5,7 @@
 mod ack_mode;
 mod answering;
 mod confirming;
-mod earlier_runs;
+
 mod flow;
 mod keepers;
 mod leaves;
@@ -28,7 +28,7 @@ use std::{
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
-use self::{uploading::Uploads, values::Replay};
+use self::values::Replay;
 use super::{
     catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
@@ -71,7 +71,8 @@ pub(crate) struct Replica {
     watchers: Watchers,
     directory: Directory,
     ledger: Ledger,
-    uploads: Uploads,
+    /// When this leaf's host last stored one of its messages.
+    host_stored_at: Millis,
     unreceived: Unreceived,
     download_reports: DownloadReports,
     startup: Startup,
@@ -150,6 +151,11 @@ struct SyncCall {
     stamp: Stamp,
     /// The sessions that the call answers for, as far as a keeper's receipt may be missing.
     unstored: UnansweredMessages,
+    /// The present session, and those of its messages in the log that no keeper has acknowledged since it has answered the call.
+    session: SessionId,
+    unacknowledged: Ranges,
+    /// Whether a keeper has answered that lacked some of them.
+    has_found_keeper_lacking: bool,
 }
 
 /// The replica's share of a topic's statistics.
@@ -192,7 +198,7 @@ impl Replica {
             watchers: Watchers::default(),
             directory: Directory::new(topic, key),
             ledger: Ledger::new(config),
-            uploads: Uploads::default(),
+            host_stored_at: 0,
             unreceived: Unreceived::default(),
             download_reports: DownloadReports::default(),
             startup: Startup::new(delivery.history()),
@@ -382,6 +388,7 @@ impl Replica {
     pub(crate) fn log_changed(&mut self) {
         let Some(log) = &self.index.store.log else { return };
         let changes = log.take_changes();
+        self.index.forget_written();
         self.advertise_stored(&changes.sessions);
         if let Some(offset) = self.confirmed_offset {
             self.index.read_horizon(self.now, offset);
@@ -412,7 +419,6 @@ impl Replica {
         }
 
         self.run_search();
-        self.reopen_uploads();
         if !self.is_paused {
             self.advertise();
             self.link_to_sources();
@@ -520,7 +526,7 @@ impl Replica {
             is_keeper: self.is_keeper(),
             table: self.table,
             reads_values: !matches!(self.replay, Replay::NotBegun),
-            relies_on_host: self.relies_on_host(),
+            relies_on_host: self.keeping_host().is_some(),
             links: &self.links,
             directory: &self.directory,
             is_searching: self.search.is_running(),

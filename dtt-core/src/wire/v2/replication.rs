@@ -66,12 +66,15 @@ pub struct Watch {
     pub only_authors: Option<Vec<PeerId>>,
     #[serde(deserialize_with = "trailing::or_default")]
     pub ack_mode: AckMode,
-    /// Set by a leaf whose host is another keeper. The responder gets the leaf's messages from there, and does not watch the leaf.
+    /// Only release 9 sets and reads this field.
     #[serde(deserialize_with = "trailing::or_default")]
     pub has_other_host: bool,
     /// Asks for [`Update::Downloaded`].
     #[serde(deserialize_with = "trailing::or_default")]
     pub wants_downloads: bool,
+    /// Set by an outbox whose log has messages of other node ids. [`Update::CaughtUp`] then covers all that it offers of those, too.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub has_earlier_ids: bool,
 }
 
 /// When a responder acknowledges the opener's own messages.

@@ -173,6 +173,7 @@ impl Index {
         if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards) {
             let age = now - session.timeline.time_of(number).unwrap_or(now);
             log.append_message(Stored::new(&message.envelope, &message.content, message.replayed), age);
+            self.appended.insert(id);
         }
         if !is_live {
             return;

@@ -62,14 +62,12 @@ pub(crate) struct Watch {
     pub(crate) round: Option<Stamp>,
     /// The watch acknowledges this node's sessions from this one on. `None` until the request is made.
     pub(crate) own_from: Option<u64>,
-    /// The confirmed runs of an outbox about which the request has asked.
-    pub(crate) sample: Vec<SessionId>,
     pub(crate) acks: BTreeMap<SessionId, Ack>,
     /// The mode that the peer was last sent. `None` if its release knows none.
     pub(crate) ack_mode: Option<AckMode>,
     pub(crate) upload: Upload,
-    /// Whether the request has told the peer to leave this leaf's messages to its host.
-    pub(crate) has_other_host: bool,
+    /// Whether the log had no message of this node when the request was made.
+    pub(crate) has_nothing_to_upload: bool,
 }
 
 /// The watches that have ended since the peer last responded.
@@ -141,7 +139,7 @@ pub(crate) enum Subject {
 /// Whether a keeper has taken all of this node's messages that this node's log holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Upload {
-    /// The peer does not say so, or there is nothing to take.
+    /// The peer is no keeper, or its release does not say so.
     #[default]
     Untracked,
     Awaited,
@@ -174,10 +172,11 @@ impl Link {
             self.become_source(stamp);
         }
         watch.ack_mode = watch.ack_mode.filter(|_| hello.takes_ack_mode);
-        watch.upload = if hello.sends_caught_up && self.is_keeper() { Upload::Awaited } else { Upload::Untracked };
-        if let Some((forgotten, ..)) = hello.forgotten {
-            watch.sample.retain(|id| id.session > forgotten.session);
-        }
+        watch.upload = match self.is_keeper() {
+            true if hello.sends_caught_up => Upload::Awaited,
+            true if watch.has_nothing_to_upload => Upload::Complete,
+            _ => Upload::Untracked,
+        };
         if is_legacy {
             // Such a peer is asked about each message.
             watch.own_from = None;

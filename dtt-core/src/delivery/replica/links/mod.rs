@@ -99,6 +99,11 @@ impl Links {
         !self.any_active(|link| link.is_reconciled() && (link.is_keeper() || link.is_neighbor() && !link.is_leaf()))
     }
 
+    /// Whether `delivery.keepers` names a keeper, or names none.
+    pub(super) fn counts_for_sync(&self, keeper: &PeerId) -> bool {
+        self.required.is_empty() || self.required.contains(keeper)
+    }
+
     /// Copies a keeper's answers into the facts that outlast its link.
     pub(super) fn note_keeper_facts(&mut self, peer: PeerId) {
         let Some(link) = self.by_peer.get(&peer).filter(|link| link.is_keeper()) else { return };
@@ -110,8 +115,7 @@ impl Links {
             }
         }
 
-        let counts_for_sync = self.required.is_empty() || self.required.contains(&peer);
-        if counts_for_sync && link.upload() == Upload::Complete && link.is_reconciled() {
+        if self.counts_for_sync(&peer) && link.upload() == Upload::Complete && link.is_reconciled() {
             self.uploaded = self.uploaded.max(link.answered(Subject::Messages));
         }
     }

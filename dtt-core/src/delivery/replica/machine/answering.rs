@@ -35,7 +35,18 @@ impl Replica {
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
         let stamp = self.links.tick();
         let catch_up = self.syncs_by_catch_up().then(|| CatchUp::new(stamp, Scope::Messages));
-        self.syncs.insert(call, SyncCall { catch_up, since: self.now, stamp, unstored });
+        let session = self.index.own;
+        let unacknowledged = self.index.store.logged(&session, |it| it.numbers.clone());
+        let sync = SyncCall {
+            catch_up,
+            since: self.now,
+            stamp,
+            unstored,
+            session,
+            unacknowledged,
+            has_found_keeper_lacking: false,
+        };
+        self.syncs.insert(call, sync);
         self.renew_watches(|link| link.omits_acks_of(oldest));
         unanswered
     }
@@ -101,7 +112,7 @@ impl Replica {
     /// The first of this node's sessions for which a watch has to bring acknowledgments.
     pub(super) fn own_from(&self) -> u64 {
         let confirms = self.confirms.values().map(|confirm| confirm.id);
-        let syncs = self.syncs.values().filter_map(|sync| sync.unstored.first()).map(|(id, _)| *id);
+        let syncs = self.syncs.values().map(|sync| sync.unstored.first().map_or(sync.session, |(id, _)| *id));
         let last = ledger::last_logged(&self.index).map(|(id, _)| id);
         confirms.chain(syncs).chain(last).map(|id| id.session).fold(self.index.own.session, u64::min)
     }
@@ -196,7 +207,7 @@ impl Replica {
         let is_meeting_keeper =
             self.links.any_active(|link| link.is_neighbor() && link.is_keeper() && link.is_connecting());
         let has_willing = is_meeting_keeper || evidence.willing_neighbors(id, numbers) >= stores;
-        let is_slow = self.now >= self.stalled_since(since, id, numbers) + self.neighbor_patience();
+        let is_slow = self.has_waited_in_vain(since);
         !has_willing || is_slow || evidence.state(id, numbers, Quorum::Any) != State::Pending && stores == 1
     }
 
@@ -218,10 +229,12 @@ impl Replica {
     /// `None` while the call has to wait.
     fn answer_of(&mut self, sync: &mut SyncCall) -> Option<SyncOutcome> {
         let stranded = self.count_stranded(sync);
-        let is_complete = match &mut sync.catch_up {
+        let is_uploaded = self.end_of_upload(sync);
+        let has_kept_keeper = match &mut sync.catch_up {
             Some(catch_up) => self.end_of_catch_up(catch_up)?,
             None => sync.unstored.is_empty() || !self.links.has_lost_keeper(Subject::Messages, sync.stamp),
         };
+        let is_complete = is_uploaded? && has_kept_keeper;
         let stranded = stranded?;
         if let Some(catch_up) = &sync.catch_up {
             self.report_forgotten(catch_up);
@@ -233,13 +246,10 @@ impl Replica {
         Some(if is_complete { SyncOutcome::Complete } else { SyncOutcome::KeeperLost })
     }
 
-    /// `None` while the catch-up or an upload goes on. Otherwise, whether both are complete.
-    fn end_of_catch_up(&mut self, catch_up: &mut CatchUp) -> Option<bool> {
-        let has_uploaded = self.links.uploaded >= catch_up.since;
-        let is_uploading = !has_uploaded && self.keep_uploads_open();
-        let has_caught_up = self.index.phase > Phase::Joining && catch_up.has_ended(&self.index, &self.sources());
-        let is_upload_partial = !has_uploaded && self.links.upload_broke_off >= catch_up.since;
-        (has_caught_up && !is_uploading).then(|| !is_upload_partial && !catch_up.is_partial(&self.links))
+    /// `None` while the catch-up goes on. Otherwise, whether it is complete.
+    fn end_of_catch_up(&self, catch_up: &mut CatchUp) -> Option<bool> {
+        let has_ended = self.index.phase > Phase::Joining && catch_up.has_ended(&self.index, &self.sources());
+        has_ended.then(|| !catch_up.is_partial(&self.links))
     }
 
     /// How many of a call's messages no reachable member would take. `None` while a message is pending.
@@ -256,7 +266,9 @@ impl Replica {
             }
             match self.evidence().state(id, numbers, Quorum::Named) {
                 State::Pending => {
-                    self.bypass_slow_host(sync.since, id, numbers);
+                    if self.has_waited_in_vain(sync.since) {
+                        self.ask_all_keepers();
+                    }
                     return None;
                 }
                 State::Stranded => stranded += self.evidence().unconfirmed(id, numbers).count(),
@@ -264,15 +276,6 @@ impl Replica {
             }
         }
         Some(stranded)
-    }
-
-    /// Keeps the links open on which a keeper is taking this node's messages. Returns whether there is any.
-    fn keep_uploads_open(&mut self) -> bool {
-        let keepers = self.links.peers(|link| link.upload() == Upload::Awaited);
-        for keeper in &keepers {
-            self.links.need(self.now, *keeper);
-        }
-        !keepers.is_empty()
     }
 
     /// Sends `HistoryEnd` to the live subscribers and to the readers of the log, when their catch-ups have ended.

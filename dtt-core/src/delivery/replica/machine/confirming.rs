@@ -71,7 +71,6 @@ impl Replica {
             return true;
         }
 
-        self.bypass_slow_host(since, &id, &message);
         if self.needs_distant_keepers(since, &id, &message, stores.max(1)) {
             if self.awaits_queries(call, confirm) {
                 return false;

@@ -20,14 +20,12 @@ impl Replica {
 
     /// Whether a neighbor is still fetching this node's messages.
     pub(crate) fn is_fetched(&self) -> bool {
-        self.index.backlog.is_fetched(self.now, &self.index.own)
-            || self.links.any_active(|link| self.lacks_earlier_runs(link))
+        self.index.backlog.is_fetched(self.now, &self.index.own) || self.is_refilling_host()
     }
 
     /// A peer has been sent so many bytes of a payload.
     pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
         self.index.backlog.note_download(self.now, peer, bytes as u64);
-        self.note_upload_progress(peer);
     }
 
     /// Whether a new payload of this length leaves those in memory that a silent neighbor may come back for.

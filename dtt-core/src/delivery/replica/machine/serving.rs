@@ -16,6 +16,7 @@ use crate::{
             index::{age, sessions_of},
             io::{Reconciler, TaskId, Urgency, Wakeup},
             session::Session,
+            watchers::OpenUpload,
         },
         timers::{self, ms},
     },
@@ -40,12 +41,12 @@ impl Replica {
         let task = self.new_task(peer);
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
         self.watcher_calls(peer);
-        self.offer_lacking_runs(&peer);
         self.set_ack_mode(task, watch.ack_mode);
 
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());
-        if let Some(end) = own_end {
-            self.watchers.uploads.insert(peer, end);
+        if let Some(own_end) = own_end {
+            let upload = OpenUpload { own_end, has_earlier_ids: watch.has_earlier_ids, unwritten: None };
+            self.watchers.uploads.insert(peer, upload);
             self.run_by(self.now);
         }
 
@@ -77,10 +78,6 @@ impl Replica {
 
     /// A watcher begins a round. If it is no neighbor, it may have messages that this keeper lacks.
     pub(in crate::delivery::replica) fn watcher_calls(&mut self, peer: PeerId) {
-        if self.watchers.of_peer(&peer).is_some_and(|watcher| watcher.has_other_host) {
-            return;
-        }
-
         let is_watched = self.links.get(&peer).is_some_and(|link| !link.is_failing());
         if self.capacity.is_some() && self.watch_back(peer) && !is_watched {
             self.restart(peer);
@@ -137,13 +134,33 @@ impl Replica {
 
     /// Tells each watcher that waits for it when this keeper has taken the watcher's own messages.
     pub(super) fn tell_caught_up(&mut self) {
-        for (peer, (session, end)) in self.watchers.uploads.clone() {
-            if self.has_taken_from(peer, session, end) {
+        for (peer, mut upload) in std::mem::take(&mut self.watchers.uploads) {
+            let (session, end) = upload.own_end;
+            if self.has_taken_from(peer, session, end) && self.has_taken_earlier_ids(peer, &mut upload) {
                 self.watchers.end_upload(&peer);
             } else {
+                self.watchers.uploads.insert(peer, upload);
                 self.watch_back(peer);
             }
         }
+    }
+
+    /// Whether the log has written or declined each message that an outbox offers under other node ids.
+    fn has_taken_earlier_ids(&self, outbox: PeerId, upload: &mut OpenUpload) -> bool {
+        if !upload.has_earlier_ids {
+            return true;
+        }
+
+        let Some(link) = self.links.get(&outbox) else { return false };
+        let mut offered = link.fetch.offers.keys().filter(|id| id.author != outbox);
+        if upload.unwritten.is_none() && offered.any(|id| link.has_promised(id, &self.index.holes(id, u64::MAX))) {
+            return false;
+        }
+
+        // An offer is forgotten once its messages have arrived. So any message that waits for the disk may be one of the outbox's.
+        let unwritten = upload.unwritten.get_or_insert_with(|| self.index.unwritten_beside(outbox));
+        unwritten.retain(|(id, numbers)| self.index.store.logged(id, |it| !it.unwritten.within(numbers).is_empty()));
+        unwritten.is_empty()
     }
 
     /// Whether the log has written or declined each message that an author offers of its own, up to `end` in `last_session`.

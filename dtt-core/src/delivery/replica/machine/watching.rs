@@ -27,16 +27,14 @@ impl Replica {
     /// The request that begins a watch, and the summary that the responder's digests are compared with.
     pub(crate) fn begin_watch(&mut self, task: TaskId, is_neighbor: bool) -> (Watch, Summary) {
         let has_log = self.index.fills_log();
-        let has_other_host = self.has_other_host(&task.peer);
         let own_from = self.own_from();
-        let sample = self.sample_earlier_runs();
-        let mut earlier_runs = self.offered_earlier_runs();
-        earlier_runs.extend(&sample);
+        let has_earlier_ids = self.has_earlier_ids();
+        let last_logged = ledger::last_logged(&self.index).map(|(id, end)| (id.session, end));
+        let own_end = last_logged.or(has_earlier_ids.then_some((self.index.own.session, 0)));
 
         // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
         let needs_receipts = |id: &SessionId| {
-            let is_awaited = id.session >= own_from || earlier_runs.contains(id);
-            is_awaited && id.author != self.index.own.author && self.index.store.has_published(id)
+            id.session >= own_from && id.author != self.index.own.author && self.index.store.has_published(id)
         };
         let only_authors = (!self.takes_messages()).then(|| {
             let earlier = self.index.sessions.keys().filter(|id| needs_receipts(id));
@@ -59,11 +57,12 @@ impl Replica {
             has_log,
             horizon_ms: age(self.now, since),
             history: self.history_wanted(),
-            own_from: earlier_runs.iter().map(|id| id.session).fold(own_from, u64::min),
+            own_from,
             is_neighbor,
             digest: summary.digest(),
-            own_end: ledger::last_logged(&self.index).filter(|_| !has_other_host).map(|(id, end)| (id.session, end)),
-            has_other_host,
+            own_end,
+            has_other_host: false,
+            has_earlier_ids,
             wants_downloads: is_neighbor,
             only_authors,
             ack_mode: self.ack_mode,
@@ -77,9 +76,8 @@ impl Replica {
                 link.stored_reasons().contains(Reason::Search) || link.source_for(Links::START).is_some();
             if let Some(open) = link.watch_mut() {
                 open.requested_at = Some(now);
-                open.has_other_host = has_other_host;
+                open.has_nothing_to_upload = own_end.is_none();
                 open.own_from = Some(own_from);
-                open.sample = sample;
                 open.ack_mode = Some(watch.ack_mode);
                 open.round = Some(round);
             }
@@ -157,7 +155,6 @@ impl Replica {
                 self.index.window.age_error = self.index.window.age_error.max(now - requested_at);
             }
 
-            self.offer_lacking_runs(&task.peer);
             self.search.note_tried(task.peer);
             self.startup.peer_reconciled(now, &mut self.index, &self.links);
         }

@@ -58,6 +58,7 @@ fn each_release_reads_the_frames_of_the_other() {
         only_authors: None,
         has_other_host: false,
         wants_downloads: false,
+        has_earlier_ids: false,
         ack_mode: Default::default(),
     };
     let old = OldWatch { has_log, horizon_ms, history, own_from, is_neighbor, digest };
@@ -114,6 +115,7 @@ fn only_a_watcher_that_asks_for_it_gets_the_frame_that_ends_an_old_watch() {
             only_authors: None,
             has_other_host: false,
             wants_downloads: false,
+            has_earlier_ids: false,
             ack_mode: Default::default(),
         };
         let frames = swarm.with(keeper, |member, now| {

@@ -115,6 +115,7 @@ impl Swarm {
             only_authors: None,
             has_other_host: false,
             wants_downloads: false,
+            has_earlier_ids: false,
             ack_mode: Default::default(),
         };
         let updates = self.with(at, |member, now| {

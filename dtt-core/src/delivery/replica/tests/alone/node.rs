@@ -404,6 +404,7 @@ pub(super) fn watch() -> Watch {
         only_authors: None,
         has_other_host: false,
         wants_downloads: false,
+        has_earlier_ids: false,
         ack_mode: Default::default(),
     }
 }
