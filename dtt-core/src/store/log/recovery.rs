@@ -54,6 +54,7 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         key,
         keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
         size: config.size() as u64,
+        is_outbox: config.outbox(),
         clock: MessageClock::start(),
         step: Default::default(),
         journal: Default::default(),
@@ -280,21 +281,25 @@ impl Recovery<'_> {
         state.old = last;
         state.cached_after = last;
 
-        if !has_all_sessions && !is_format_1 {
+        let has_lost_sessions = !has_all_sessions && !is_format_1;
+        if has_lost_sessions {
             // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
             state.progress.lagged_at = Some(last);
             state.unwritten.progress = true;
             state.damaged += 1;
-            state.verify_unconfirmed_sessions();
             if state.runs.between(state.last_removed(), last).next().is_some_and(|it| it < state.first) {
                 state.progress.forgotten = last.min(state.first - 1);
             }
         }
 
         let mut index = LoadedIndex::Intact;
+        let mut has_all_entries = false;
         if !is_whole && bounds.is_some() {
-            self.rebuild(tables, &mut state, is_format_1)?;
+            has_all_entries = self.rebuild(tables, &mut state, is_format_1)?;
             index = LoadedIndex::Rebuilt;
+        }
+        if has_lost_sessions {
+            state.verify_unconfirmed_sessions(self.log.is_outbox, has_all_entries);
         }
         self.log.downloads().load(tables)?;
         Ok((state, index))
@@ -330,16 +335,18 @@ impl Recovery<'_> {
         Ok(!lacks_records && state.unwritten.damaged_sessions.is_empty())
     }
 
-    /// Makes the index of the sessions that lack one from their entries.
-    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> Result<()> {
+    /// Makes the index of the sessions that lack one from their entries. Returns whether all entries are there and intact.
+    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> Result<bool> {
         let mut found = Held::default();
         let mut payloads = Vec::new();
         let mut oldest_ms = u64::MAX;
-        state.metadata.bytes = 0;
+        let mut is_intact = true;
+        let recorded_bytes = std::mem::take(&mut state.metadata.bytes);
         tables.snapshot(&self.log.file.topic, OnMismatch::Rebuild)?.read(0..=u64::MAX, |position, sealed| {
             let entry = self.log.decrypt_entry(position, sealed);
             let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
             state.metadata.bytes += size;
+            is_intact &= entry.is_some();
             let Some(Entry::Message(message)) = &entry else { return true };
             let Some((session_id, number)) = message.id() else { return true };
             found.insert(&session_id, number);
@@ -372,7 +379,8 @@ impl Recovery<'_> {
             metadata: state.metadata,
             values: Vec::new(),
         };
-        tables.write(&self.log.file.topic, changes)
+        tables.write(&self.log.file.topic, changes)?;
+        Ok(is_intact && state.metadata.bytes == recorded_bytes)
     }
 
     fn record<T: DeserializeOwned>(&self, tables: &Tables, record: Record) -> Result<Option<T>> {

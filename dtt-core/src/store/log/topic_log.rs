@@ -60,6 +60,8 @@ pub(crate) struct Log {
     pub(super) key: LogKey,
     pub(super) keep_ms: u64,
     pub(crate) size: u64,
+    /// The option `log.outbox`.
+    pub(super) is_outbox: bool,
     pub(crate) clock: MessageClock,
     /// Held for a step of the writer, and locked before all else.
     pub(super) step: Mutex<()>,
@@ -146,6 +148,9 @@ pub(crate) struct Progress {
     /// Whether damage has taken some of that, and no `sync` has said so yet.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) has_lost_unconfirmed: bool,
+    /// Whether the log has an entry for each unconfirmed message. An earlier release does not tell.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) holds_all_unconfirmed: bool,
 }
 
 /// What this node has written, and no member has confirmed.
@@ -164,6 +169,8 @@ pub(crate) struct State {
     pub(super) recorded: BTreeSet<SessionId>,
     /// Those of them for which `sync` has yet to answer.
     pub(super) unconfirmed_sessions: BTreeSet<SessionId>,
+    /// Those of them in which an unconfirmed message was trimmed or destroyed.
+    pub(super) incomplete_sessions: BTreeSet<SessionId>,
     pub(super) runs: Runs,
     pub(super) values: ValueIndex,
     /// Its `open_ms` is the value from `loaded_ms`, when the log's clock had run for so long.

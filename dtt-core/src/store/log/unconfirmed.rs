@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::topic_log::{Log, State, Unconfirmed};
-use crate::{base::ids::SessionId, store::proto::Session};
+use crate::base::ids::SessionId;
 
 impl State {
     /// Updates the summary for a commit of these sessions.
@@ -13,14 +13,21 @@ impl State {
 
         let sessions = self.unconfirmed_sessions.len() as u64;
         self.progress.unconfirmed = Some(Unconfirmed { values: self.values.unconfirmed, sessions });
+        self.progress.holds_all_unconfirmed = self.incomplete_sessions.is_empty();
     }
 
     pub(super) fn track_unconfirmed(&mut self, sessions: &BTreeSet<SessionId>) {
         for id in sessions {
-            if self.held.session(id).is_some_and(Session::has_unconfirmed_for_sync) {
+            self.unconfirmed_sessions.remove(id);
+            self.incomplete_sessions.remove(id);
+            let Some(session) = self.held.session(id) else { continue };
+
+            let unconfirmed = session.unconfirmed_for_sync();
+            if !unconfirmed.is_empty() {
                 self.unconfirmed_sessions.insert(*id);
-            } else {
-                self.unconfirmed_sessions.remove(id);
+            }
+            if !unconfirmed.without(&session.numbers).is_empty() {
+                self.incomplete_sessions.insert(*id);
             }
         }
     }
@@ -32,10 +39,21 @@ impl State {
         self.progress.has_lost_unconfirmed |= !is_whole;
     }
 
-    /// The same for a damaged index. The entries tell neither which sessions are this node's, nor what was trimmed unconfirmed.
-    pub(super) fn verify_unconfirmed_sessions(&mut self) {
+    /// The same for a damaged index, after the lost sessions were rebuilt from the entries. The entries do not tell which sessions are this
+    /// node's, or what was confirmed. An outbox assumes that it has yet to hand over all of them, and any other log reports a loss.
+    pub(super) fn verify_unconfirmed_sessions(&mut self, is_outbox: bool, has_all_entries: bool) {
         let left = self.unconfirmed_sessions.len() as u64;
-        self.progress.has_lost_unconfirmed |= self.progress.unconfirmed.is_none_or(|had| had.sessions > left);
+        if self.progress.unconfirmed.is_some_and(|had| had.sessions <= left) {
+            return;
+        }
+
+        if is_outbox {
+            for (_, rebuilt) in self.held.sessions.iter_mut().filter(|(id, _)| !self.recorded.contains(id)) {
+                rebuilt.annex.receipts.answered = rebuilt.numbers.first();
+            }
+        }
+        let has_recovered_all = is_outbox && has_all_entries && self.progress.holds_all_unconfirmed;
+        self.progress.has_lost_unconfirmed |= !has_recovered_all;
     }
 }
 

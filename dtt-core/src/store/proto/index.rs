@@ -246,9 +246,13 @@ impl Session {
 
     /// Whether the next `sync` answers for a message of this session that nobody has confirmed.
     pub(crate) fn has_unconfirmed_for_sync(&self) -> bool {
+        !self.unconfirmed_for_sync().is_empty()
+    }
+
+    pub(crate) fn unconfirmed_for_sync(&self) -> Ranges {
         let Receipts { stored, delivered, answered } = &self.annex.receipts;
-        let Some(first) = *answered else { return false };
-        !Ranges::of(first, self.stored_end()).without(stored).without(delivered).is_empty()
+        let Some(first) = *answered else { return Ranges::default() };
+        Ranges::of(first, self.stored_end()).without(stored).without(delivered)
     }
 
     /// Whether it has a record of messages or gaps, and no entry.
