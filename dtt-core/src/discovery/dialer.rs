@@ -30,7 +30,7 @@ use crate::{
     transport::Nearby,
 };
 
-/// Contacts that are dialed at a time, and as many other peers.
+/// Contacts that are dialed at a time. Doubtful keepers get as many dials, and so do all other peers.
 const PARALLEL_DIALS: usize = 2;
 /// A topic with fewer neighbors joins every member on the local network. A full member of a managed one also goes on dialing known
 /// peers.
@@ -45,8 +45,9 @@ pub(super) struct Dialer {
     running: BTreeMap<EndpointId, DropGuard>,
     /// Each attempt returns its peer, unless it was canceled.
     attempts: FuturesUnordered<BoxFuture<'static, Option<EndpointId>>>,
-    /// No contact waits behind dozens of former neighbors.
+    /// No contact waits behind dozens of former neighbors, or behind keepers that are gone.
     contact_permits: Arc<Semaphore>,
+    doubtful_permits: Arc<Semaphore>,
     other_permits: Arc<Semaphore>,
     next_attempt: Option<Instant>,
     rejoins: TokenBucket<Instant>,
@@ -66,6 +67,7 @@ impl Dialer {
             running: BTreeMap::new(),
             attempts: FuturesUnordered::new(),
             contact_permits: Semaphore::new(PARALLEL_DIALS).into(),
+            doubtful_permits: Semaphore::new(PARALLEL_DIALS).into(),
             other_permits: Semaphore::new(PARALLEL_DIALS).into(),
             next_attempt: None,
             rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
@@ -147,7 +149,11 @@ impl Dialer {
         let peer = attempt.address.id;
         self.discovery.context.known_peers.table().note_dial(&peer, now, &mut rand::rng());
 
-        let permits = if attempt.need == Need::Contact { &self.contact_permits } else { &self.other_permits };
+        let permits = match attempt.need {
+            Need::Contact => &self.contact_permits,
+            Need::DoubtfulKeeper => &self.doubtful_permits,
+            _ => &self.other_permits,
+        };
         let work = make_attempt(self.discovery.clone(), permits.clone(), attempt).map(move |()| peer);
         let token = CancellationToken::new();
         self.running.insert(peer, token.clone().drop_guard());
@@ -185,7 +191,7 @@ async fn make_attempt(discovery: Arc<Discovery>, permits: Arc<Semaphore>, attemp
     connector.peers().due(id).await;
     let _permit = permits.acquire().await;
 
-    probe::reached(if attempt.need == Need::Contact { "contact_dialed" } else { "peer_dialed" });
+    probe::reached(if attempt.need.is_contact() { "contact_dialed" } else { "peer_dialed" });
     let found_by = match attempt.origin {
         Origin::Named => FoundBy::Given,
         Origin::Lan => FoundBy::Lan,

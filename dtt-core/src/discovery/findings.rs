@@ -56,6 +56,8 @@ pub(crate) struct Contact {
     pub(crate) id: PeerId,
     pub(crate) kind: PeerKind,
     pub(crate) is_in_ticket: bool,
+    /// Whether it has said that it leaves, and has not been a neighbor since.
+    pub(crate) has_left: bool,
 }
 
 /// What delivery tells discovery in return: an entry of the directory of keepers.

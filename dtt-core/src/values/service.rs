@@ -269,9 +269,17 @@ impl Values {
     }
 
     /// Waits until the table has all that the neighbors and the reachable keepers have now.
-    pub(crate) async fn catch_up(&self) -> Result<()> {
+    pub(crate) async fn catch_up(&self, filter: &Filter) -> Result<()> {
         self.follow();
-        match self.ask_sources(None, Purpose::Read).await.0 {
+        let (mut answer, outcome) = self.ask_sources(None, Purpose::Read).await;
+
+        // Only leaves have answered. That is enough to return a value, but a wildcard's result also says that all other keys have none.
+        let has_value = filter.only_key().is_some_and(|key| self.get(key).is_some());
+        if outcome == SyncOutcome::KeeperLost && !has_value {
+            answer = self.ask_sources(None, Purpose::ProveAbsence).await.0;
+        }
+
+        match answer {
             Answer::TableFull => {
                 let (bytes, limit) = self.read(Machine::size);
                 let problem = format!("the table has {bytes} bytes, and other members have more than fits into twice");

@@ -44,6 +44,7 @@ struct State {
     pending: Vec<(Event, Bytes)>,
     changed: BTreeSet<SessionId>,
     has_new_coverage: bool,
+    has_caught_up_on_values: bool,
     /// This node's own messages since the last commit, each with its time.
     journal: Vec<(Stored, Millis)>,
     changes: IndexChanges,
@@ -288,6 +289,14 @@ impl LogIndex for MemoryLog {
         let mut state = self.lock();
         state.is_caught_up = true;
         state.pending.push((Event::HistoryEnd, Bytes::new()));
+    }
+
+    fn has_caught_up_on_values(&self) -> bool {
+        self.lock().has_caught_up_on_values
+    }
+
+    fn note_caught_up_on_values(&self) {
+        self.lock().has_caught_up_on_values = true;
     }
 
     fn is_caught_up(&self) -> bool {

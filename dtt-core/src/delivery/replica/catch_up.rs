@@ -17,7 +17,7 @@ use crate::{
         ranges::Ranges,
         timeline::Millis,
     },
-    discovery::findings::PeerKind,
+    discovery::findings::{Contact, PeerKind},
 };
 
 /// What a catch-up waits for.
@@ -35,6 +35,8 @@ pub(super) struct Sources<'a> {
     pub(super) now: Millis,
     /// What this node is.
     pub(super) is_keeper: bool,
+    /// Whether it is a keeper whose log has caught up on values, in this run or an earlier one.
+    pub(super) has_caught_up_before: bool,
     pub(super) table: TableKind,
     /// Whether it is a leaf that takes no messages, and whose host is a keeper.
     pub(super) relies_on_host: bool,
@@ -118,6 +120,12 @@ impl CatchUp {
 
     /// Whether this catch-up needs a round of a link.
     pub(super) fn awaits(&self, sources: &Sources<'_>, peer: &PeerId, link: &Link) -> bool {
+        // One keeper's answer is enough, so the call does not wait out the dial of another keeper that is probably gone.
+        let is_dialed = !link.is_neighbor() && !link.is_connected();
+        if is_dialed && self.has_keeper(sources.links) && sources.directory.is_doubtful(peer) {
+            return false;
+        }
+
         let is_keeper = link.is_keeper() && link.state() != LinkState::Unreachable
             || self.needs_listed_keepers(sources) && self.is_worth_waiting_for(sources, peer);
         (is_keeper || self.counts_on(link))
@@ -133,10 +141,46 @@ impl CatchUp {
     }
 
     /// Whether a known or named keeper has not answered, or a member of the ticket that may be a full member.
-    fn has_unreached_contact(&self, sources: &Sources<'_>) -> bool {
-        let links = sources.links;
-        let mut contacts = sources.directory.known(PeerKind::Unknown).chain(links.required.iter().copied());
-        contacts.any(|contact| links.get(&contact).is_none_or(|link| !self.has_answer(link)))
+    pub(super) fn has_unreached_contact(&self, sources: &Sources<'_>) -> bool {
+        let Sources { links, directory, .. } = sources;
+        let is_silent = |peer: &PeerId| !self.has_answer_of(links, peer);
+
+        // An unnamed keeper that has left may have been a visitor with a log. If the ticket names nobody, it may be the topic's only keeper.
+        let has_members = directory.ticket_members().next().is_some();
+        let is_ticket_answered = has_members && !directory.ticket_members().any(|member| is_silent(&member.id));
+        let has_left = |peer: &PeerId| directory.contacts.iter().any(|it| it.id == *peer && it.has_left);
+        let is_visitor = |peer: &PeerId| is_ticket_answered && has_left(peer);
+
+        links.required.iter().any(is_silent)
+            || directory.known(PeerKind::Unknown).any(|peer| is_silent(&peer) && !is_visitor(&peer))
+    }
+
+    fn has_answer_of(&self, links: &Links, peer: &PeerId) -> bool {
+        links.get(peer).is_some_and(|link| self.has_answer(link))
+    }
+
+    /// Whether it waits for the ticket's members, which have to be dialed for that.
+    pub(super) fn needs_ticket_members(&self) -> bool {
+        self.scope == Scope::Values(Purpose::ProveAbsence)
+    }
+
+    /// Whether it has ended a call of `values` with answers that do not show which keys have no value.
+    pub(super) fn leaves_absence_open(&self, sources: &Sources<'_>) -> bool {
+        let is_proof = |link: &Link| self.has_answer(link) && self.proves_absence(sources, link);
+        self.scope == Scope::Values(Purpose::Read) && !sources.links.any_remote(is_proof)
+    }
+
+    /// Rule 4 of the contract: whether a key that an answering peer lacks may be reported as absent.
+    fn proves_absence(&self, sources: &Sources<'_>, link: &Link) -> bool {
+        let is_keeper =
+            |member: &Contact| member.kind == PeerKind::Keeper || sources.directory.get(&member.id).is_some();
+        let mut silent = sources.directory.ticket_members().filter(|it| !self.has_answer_of(sources.links, &it.id));
+        match link.table() {
+            _ if sources.has_caught_up_before => true,
+            TableKind::Whole => true,
+            TableKind::OfLeaf => !silent.any(is_keeper),
+            TableKind::Filtered => silent.next().is_none(),
+        }
     }
 
     /// Whether a member that has not answered may have older values. Leaves alone suggest a keeper that is down.
@@ -152,19 +196,23 @@ impl CatchUp {
         open.peek().is_some() && open.all(|(_, link)| self.has_answer(link) && link.table() != TableKind::Whole)
     }
 
-    /// The one rule for what an answer proves. A leaf's shows only what that leaf holds, which suffices if this node is a keeper, or
-    /// knows of nobody who holds more.
+    /// The one rule for what an answer proves. A leaf's shows only what that leaf holds, which suffices if this node is a keeper that
+    /// has caught up before, or knows of nobody who holds more.
     fn suffices(&self, sources: &Sources<'_>, link: &Link) -> bool {
         let Scope::Values(purpose) = self.scope else { return true };
-        if link.table() == TableKind::Whole || sources.is_keeper {
+        let only_sets_flags = sources.is_keeper && purpose == Purpose::Replay;
+        if link.table() == TableKind::Whole || sources.has_caught_up_before || only_sets_flags {
             return true;
+        }
+        if purpose == Purpose::ProveAbsence && !self.proves_absence(sources, link) {
+            return false;
         }
 
         // Without `values.keys`, calls have never waited for a ticket's members, and programs may have tickets that are stale.
         let awaits_contacts = match purpose {
             _ if link.table() == TableKind::Filtered => true,
             Purpose::Replay => sources.table != TableKind::Whole,
-            Purpose::Read | Purpose::Sync => sources.table == TableKind::Filtered,
+            Purpose::Read | Purpose::ProveAbsence | Purpose::Sync => sources.table == TableKind::Filtered,
             Purpose::Write => false,
         };
         !awaits_contacts || !self.has_unreached_contact(sources)
@@ -187,7 +235,8 @@ impl CatchUp {
             }
             self.members_until.get_or_insert(links.clock());
             let waits_for_keeper =
-                matches!(self.scope, Scope::Values(Purpose::Read | Purpose::Replay)) && self.is_partial(links);
+                matches!(self.scope, Scope::Values(Purpose::Read | Purpose::ProveAbsence | Purpose::Replay))
+                    && self.is_partial(links);
             let needs_named_keeper = self.scope != Scope::Values(Purpose::Write);
             if waits_for_keeper || needs_named_keeper && !links.has_required_answer(self.subject(), self.since) {
                 return false;

@@ -90,6 +90,20 @@ impl Directory {
         }
     }
 
+    /// Whether a listed keeper has left, or a dial of it has failed, and it has not responded to this node since.
+    pub(super) fn is_doubtful(&self, keeper: &PeerId) -> bool {
+        let entry = self.entries.iter().find(|entry| entry.advertisement.keeper == *keeper);
+        entry.is_some_and(|entry| match entry.own_dial {
+            OwnDial::Succeeded => false,
+            OwnDial::Failed | OwnDial::Needless => true,
+            OwnDial::Untried | OwnDial::Until(_) => entry.is_suspected,
+        })
+    }
+
+    pub(super) fn ticket_members(&self) -> impl Iterator<Item = &Contact> {
+        self.contacts.iter().filter(|contact| contact.is_in_ticket)
+    }
+
     /// A catch-up dials the keepers. Returns when the next wait for a suspected one ends.
     pub(super) fn note_dials(&mut self, now: Millis) -> Option<Millis> {
         for entry in self.entries.iter_mut().filter(|entry| entry.own_dial == OwnDial::Untried) {
@@ -136,9 +150,8 @@ impl Directory {
 
     /// Whether the ticket names members, and none of them has answered.
     pub(super) fn is_ticket_unanswered(&self, links: &Links) -> bool {
-        let members = || self.contacts.iter().filter(|contact| contact.is_in_ticket);
         let has_answered = |member: &Contact| member.kind != PeerKind::Unknown || links.is_reconciled(&member.id);
-        members().next().is_some() && !members().any(has_answered)
+        self.ticket_members().next().is_some() && !self.ticket_members().any(has_answered)
     }
 
     pub(super) fn other_entries(&self) -> impl Iterator<Item = &Entry> {

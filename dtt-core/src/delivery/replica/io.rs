@@ -67,7 +67,9 @@ pub(crate) type UnansweredMessages = Vec<(SessionId, Ranges)>;
 pub(crate) enum Purpose {
     /// If the only keeper is lost, it goes on until a keeper has answered.
     Read,
-    /// The same, for the flag `replayed`.
+    /// The same, and it also goes on until the answers prove that the keys which the table lacks have no value.
+    ProveAbsence,
+    /// Like `Read`, for the flag `replayed`.
     Replay,
     /// It ends, and reports that loss.
     Sync,

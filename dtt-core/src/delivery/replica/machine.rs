@@ -524,6 +524,8 @@ impl Replica {
         Sources {
             now: self.now,
             is_keeper: self.is_keeper(),
+            has_caught_up_before: self.is_keeper()
+                && self.index.store.log.as_ref().is_some_and(|log| log.has_caught_up_on_values()),
             table: self.table,
             reads_values: !matches!(self.replay, Replay::NotBegun),
             relies_on_host: self.keeping_host().is_some(),

@@ -62,6 +62,7 @@ impl KeepersInLog {
 
 fn covers(old: &SavedPeer, new: &SavedPeer) -> bool {
     old.address.id == new.address.id
+        && old.flags == new.flags
         && old.address.addrs.is_superset(&new.address.addrs)
         && old.seen.abs_diff(new.seen) < KEEPER_LIFETIME / 2
 }

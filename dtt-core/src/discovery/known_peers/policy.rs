@@ -26,6 +26,8 @@ const RETRIED_PEERS: u32 = 2;
 pub(crate) enum Need {
     /// The node needs this very peer.
     Contact,
+    /// The same, but the peer is a keeper that nobody names, and that is suspected or has left. Readers with a log leave many such ids behind.
+    DoubtfulKeeper,
     /// The node lacks neighbors, and any member would do.
     Candidate,
     /// The same, but the peer is a leaf, or has closed before. If it runs, it dials by itself.
@@ -34,6 +36,16 @@ pub(crate) enum Need {
     DepartedKeeper,
     /// The peer has closed in order, and dials when it returns.
     Departed,
+}
+
+impl Need {
+    pub(crate) fn is_contact(self) -> bool {
+        matches!(self, Self::Contact | Self::DoubtfulKeeper)
+    }
+
+    fn shares_backoff_with(self, other: Self) -> bool {
+        self == other || (self.is_contact() && other.is_contact())
+    }
 }
 
 #[derive(Debug)]
@@ -75,7 +87,7 @@ impl Table {
 
         let has_neighbors = self.has_neighbors();
         let mut attempts = Vec::new();
-        for group in wanted.chunk_by(|one, other| one.0 == other.0) {
+        for group in wanted.chunk_by(|one, other| one.0.shares_backoff_with(other.0)) {
             for (place, (need, .., id)) in (0..).zip(group) {
                 let Some(entry) = self.entries.get_mut(id) else { continue };
                 let pace = Pace { need: *need, has_neighbors, place, peers: group.len() as u32 };
@@ -120,6 +132,10 @@ impl Table {
             return None;
         }
 
+        if !self.has_neighbors() && self.last_named.contains(id) {
+            return Some(Need::Contact);
+        }
+
         let is_contact = match entry.kind {
             PeerKind::Keeper => self.needs_keeper(situation, id, entry),
             _ => entry.is_in_ticket && self.needs_ticket_member(situation, entry),
@@ -127,7 +143,8 @@ impl Table {
         let lacks_keeper = self.profile.kind != PeerKind::Keeper && situation.best_keeper.is_none();
         let has_departed = entry.last_contact == LastContact::Closed && !self.is_named(id, entry);
         if is_contact && (lacks_keeper || !entry.has_closed() || self.is_named(id, entry)) {
-            return Some(Need::Contact);
+            let is_doubtful = (entry.is_probably_gone || entry.has_closed()) && !self.is_named(id, entry);
+            return Some(if is_doubtful { Need::DoubtfulKeeper } else { Need::Contact });
         }
 
         let is_hosted_here = entry.kind == PeerKind::Leaf && self.profile.kind != PeerKind::Leaf;
@@ -200,8 +217,10 @@ impl Pace {
 
         match (self.need, overdue) {
             (Need::DepartedKeeper | Need::Departed, _) | (Need::Fallback, Some(_)) => long.max,
-            (Need::Contact, Some(overdue)) if self.has_neighbors => long.after_failing_for(overdue),
-            (Need::Contact, _) => short,
+            (Need::Contact | Need::DoubtfulKeeper, Some(overdue)) if self.has_neighbors => {
+                long.after_failing_for(overdue)
+            }
+            (Need::Contact | Need::DoubtfulKeeper, _) => short,
             _ if self.has_neighbors => timers::FEW_NEIGHBORS_BACKOFF.after_failing_for(failing_for) * sharing,
             _ => short * sharing,
         }

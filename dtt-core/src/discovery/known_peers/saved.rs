@@ -15,13 +15,14 @@ const KEEPER: u8 = 1;
 const LEAF: u8 = 2;
 const CLOSED: u8 = 4;
 const ONLY_LISTED: u8 = 8;
+const PROBABLY_GONE: u8 = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SavedPeer {
     pub(crate) address: EndpointAddr,
     /// In Unix seconds.
     pub(super) seen: u64,
-    flags: u8,
+    pub(super) flags: u8,
 }
 
 impl SavedPeer {
@@ -72,6 +73,9 @@ impl Table {
             if entry.origin == Origin::Directory {
                 flags |= ONLY_LISTED;
             }
+            if entry.is_probably_gone {
+                flags |= PROBABLY_GONE;
+            }
             peers.push(SavedPeer { address: entry.own_address(), seen, flags });
         }
 
@@ -95,6 +99,7 @@ impl Table {
                 if peer.has(CLOSED) {
                     entry.last_contact = LastContact::ClosedEarlier;
                 }
+                entry.is_probably_gone = peer.has(PROBABLY_GONE);
                 entry.seen = Some(peer.seen);
                 entry.reached_at = peer.address;
             }

@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
 };
 
 use iroh::{EndpointAddr, EndpointId};
@@ -17,6 +17,8 @@ use crate::{
 /// Keepers have places of their own, so that no other peer displaces one. So do the peers of each origin.
 const MAX_KEEPERS: usize = 16;
 const MAX_PER_ORIGIN: usize = 32;
+/// A node without a neighbor redials so many of the peers that its program has named last.
+const LAST_NAMED: usize = 8;
 /// Beside a listed keeper, no answer waits for one that has not been heard of for so many seconds. Its advertisement has expired by then.
 pub(super) const KEEPER_LIFETIME: u64 = 24 * 3600;
 
@@ -27,6 +29,8 @@ pub(crate) struct Table {
     /// The neighbors. A host has more leaves than the table has entries.
     pub(super) full_neighbors: BTreeSet<EndpointId>,
     pub(super) leaf_neighbors: BTreeSet<EndpointId>,
+    /// The peers that the program has named last, the newest first.
+    pub(super) last_named: VecDeque<EndpointId>,
     /// Counts the events, to order them.
     events: u64,
     /// The event by which a keeper was last lost.
@@ -55,6 +59,8 @@ pub(super) struct Entry {
     pub(super) is_in_ticket: bool,
     pub(super) kind: PeerKind,
     pub(super) listing: Listing,
+    /// Whether it is a keeper that the directory suspects, or has dropped for newer ones. This outlasts a restart.
+    pub(super) is_probably_gone: bool,
     pub(super) last_contact: LastContact,
     /// The event by which it was last named or has last answered.
     pub(super) event: u64,
@@ -114,7 +120,15 @@ impl Entry {
     pub(super) fn worth(&self) -> impl Ord + use<> {
         let is_neighbor = self.last_contact == LastContact::Neighbor;
         let is_listed = self.listing != Listing::Unlisted;
-        (!self.has_closed(), self.kind != PeerKind::Leaf, is_neighbor, is_listed, self.seen, self.event)
+        (
+            !self.has_closed(),
+            self.kind != PeerKind::Leaf,
+            is_neighbor,
+            !self.is_probably_gone,
+            is_listed,
+            self.seen,
+            self.event,
+        )
     }
 }
 
@@ -125,6 +139,7 @@ impl Table {
         self.profile = profile;
         self.full_neighbors.clear();
         self.leaf_neighbors.clear();
+        self.last_named.clear();
         // A log may be a copy of another member's.
         self.entries.retain(|id, entry| id != own && entry.seen.is_some());
 
@@ -140,6 +155,10 @@ impl Table {
     pub(crate) fn add_named(&mut self, peers: Vec<EndpointAddr>) {
         let has_ticket = self.entries.values().any(|entry| entry.is_in_ticket);
         for (place, address) in peers.into_iter().enumerate() {
+            self.last_named.retain(|id| *id != address.id);
+            self.last_named.push_front(address.id);
+            self.last_named.truncate(LAST_NAMED);
+
             let event = self.next_event();
             let entry = self.entry(address.id, Origin::Named);
             entry.is_in_ticket |= !has_ticket && place < Ticket::MAX_NODES;
@@ -179,6 +198,7 @@ impl Table {
         for (id, entry) in &mut self.entries {
             if listed.iter().all(|keeper| keeper.id != *id.as_bytes()) {
                 entry.listing = Listing::Unlisted;
+                entry.is_probably_gone = entry.kind == PeerKind::Keeper;
             }
         }
 
@@ -192,6 +212,7 @@ impl Table {
             entry.advertised_at = decode_address(id, &keeper.address);
             entry.seen = entry.seen.max(Some(keeper.version / 1000));
 
+            entry.is_probably_gone = keeper.is_suspected;
             let was_suspected = entry.listing == Listing::Suspected;
             entry.listing = if keeper.is_suspected { Listing::Suspected } else { Listing::Listed };
             let seemed_alive = matches!(entry.last_contact, LastContact::None | LastContact::Answered);
@@ -214,6 +235,7 @@ impl Table {
         // Only the directory tells a keeper from another full member.
         entry.kind = if kind == PeerKind::Leaf { kind } else { kind.max(entry.kind) };
         entry.last_contact = LastContact::Neighbor;
+        entry.is_probably_gone = false;
         entry.event = event;
         entry.seen = Some(unix_seconds);
 
@@ -308,6 +330,7 @@ impl Table {
             is_in_ticket: false,
             kind: PeerKind::Unknown,
             listing: Listing::Unlisted,
+            is_probably_gone: false,
             last_contact: LastContact::None,
             event: 0,
             seen: None,
@@ -328,7 +351,8 @@ impl Table {
     }
 
     fn keep_best(&mut self, count: usize, competes: impl Fn(&Entry) -> bool) {
-        let rivals = self.entries.iter().filter(|(id, entry)| competes(entry) && !self.is_named(id, entry));
+        let is_kept = |id: &EndpointId, entry: &Entry| self.is_named(id, entry) || self.last_named.contains(id);
+        let rivals = self.entries.iter().filter(|(id, entry)| competes(entry) && !is_kept(id, entry));
         let mut ranked: Vec<_> = rivals.map(|(id, entry)| (Reverse(entry.worth()), *id)).collect();
         if ranked.len() <= count {
             return;
@@ -371,7 +395,12 @@ impl Table {
         let mut contacts = Vec::new();
         for (id, entry) in &self.entries {
             if entry.is_in_ticket || entry.kind == PeerKind::Keeper && !is_retired(entry) {
-                contacts.push(Contact { id: *id.as_bytes(), kind: entry.kind, is_in_ticket: entry.is_in_ticket });
+                contacts.push(Contact {
+                    id: *id.as_bytes(),
+                    kind: entry.kind,
+                    is_in_ticket: entry.is_in_ticket,
+                    has_left: entry.has_closed(),
+                });
             }
         }
         contacts

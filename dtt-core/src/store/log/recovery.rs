@@ -268,6 +268,8 @@ impl Recovery<'_> {
         state.values = self.log.values().load(tables)?;
         state.unwritten.runs = runs.is_none();
         state.progress = progress.unwrap_or_default();
+        // Under earlier releases, each keeper answered from its own table. One that has values must go on doing so.
+        state.progress.has_caught_up_on_values.get_or_insert(!state.values.is_empty());
 
         // The record is authenticated, and a key is not.
         let last = if state.progress.last > 0 {

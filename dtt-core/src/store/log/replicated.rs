@@ -101,6 +101,16 @@ impl LogIndex for Log {
         self.status.send_modify(|status| _ = status.caught_up.get_or_insert(CaughtUp { position, is_partial }));
     }
 
+    fn has_caught_up_on_values(&self) -> bool {
+        self.lock().progress.has_caught_up_on_values == Some(true)
+    }
+
+    fn note_caught_up_on_values(&self) {
+        if !self.has_caught_up_on_values() {
+            self.update_progress(|progress| progress.has_caught_up_on_values = Some(true));
+        }
+    }
+
     fn is_caught_up(&self) -> bool {
         self.status.borrow().caught_up.is_some()
     }

@@ -151,6 +151,9 @@ pub(crate) struct Progress {
     /// Whether the log has an entry for each unconfirmed message. An earlier release does not tell.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) holds_all_unconfirmed: bool,
+    /// Whether a keeper has ever caught up on values with this log. `None` if an earlier release has written this.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) has_caught_up_on_values: Option<bool>,
 }
 
 /// What this node has written, and no member has confirmed.

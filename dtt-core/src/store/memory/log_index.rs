@@ -56,6 +56,11 @@ pub(crate) trait LogIndex: Debug + Send + Sync {
     fn mark_caught_up(&self, is_partial: bool);
 
     fn is_caught_up(&self) -> bool;
+
+    /// Whether [`LogIndex::note_caught_up_on_values`] was ever called for this log, by any process.
+    fn has_caught_up_on_values(&self) -> bool;
+
+    fn note_caught_up_on_values(&self);
 }
 
 /// The changes of a log's index that the replica has not made itself.

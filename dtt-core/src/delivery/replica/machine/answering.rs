@@ -159,6 +159,12 @@ impl Replica {
             }
         }
 
+        if self.value_calls.values().any(CatchUp::needs_ticket_members) {
+            for member in self.directory.ticket_members() {
+                self.links.need(self.now, member.id);
+            }
+        }
+
         let keepers = self.directory.others().filter(|_| self.demand.follows_keepers);
         for peer in keepers.chain(self.demand.writers.iter().copied()) {
             self.links.open(peer);

@@ -72,6 +72,10 @@ impl Replica {
         }
         if departure == Departure::Left {
             self.directory.note_left(&peer);
+            // Otherwise the next call of another member would wait out a dial to learn the same.
+            if self.directory.suspect(self.now, peer) {
+                self.watchers.directory_changed();
+            }
         }
 
         self.remove_reader(&peer, departure);

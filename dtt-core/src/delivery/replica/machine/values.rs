@@ -86,11 +86,17 @@ impl Replica {
             } else {
                 Replayed::None
             };
+            if !catch_up.has_unreached_contact(&sources) {
+                self.note_whole_table();
+            }
             replay = Replay::Ended(replayed);
         }
         for (call, catch_up) in calls.extract_if(.., |_, catch_up| catch_up.has_ended(&self.index, &sources)) {
-            let outcome =
-                if catch_up.is_partial(&self.links) { SyncOutcome::KeeperLost } else { SyncOutcome::Complete };
+            let lacks_keeper = catch_up.is_partial(&self.links) || catch_up.leaves_absence_open(&sources);
+            if !lacks_keeper && !catch_up.has_unreached_contact(&sources) {
+                self.note_whole_table();
+            }
+            let outcome = if lacks_keeper { SyncOutcome::KeeperLost } else { SyncOutcome::Complete };
             answers.push(Action::Answer(call, outcome));
         }
         self.actions.extend(answers);
@@ -98,10 +104,20 @@ impl Replica {
         self.replay = replay;
     }
 
+    /// This node knows of nobody who has further values. A keeper may answer from its own table from now on, also after a restart.
+    fn note_whole_table(&self) {
+        if let Some(log) = self.index.store.log.as_ref().filter(|_| self.is_keeper()) {
+            log.note_caught_up_on_values();
+        }
+    }
+
     /// The table has all that a peer had at this stamp.
     pub(crate) fn values_reconciled(&mut self, peer: PeerId, generation: Stamp, round: Stamp, table: TableKind) {
         if let Some(link) = self.links.get_mut(&peer).filter(|link| link.generation() == generation) {
             link.end_round_of_values(round, table);
+            if link.is_keeper() {
+                self.note_whole_table();
+            }
             self.links.note_keeper_facts(peer);
             self.run_by(self.now);
         }
