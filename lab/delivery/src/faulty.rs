@@ -203,10 +203,11 @@ impl Faulty {
                     is_full: random(),
                     digest: Some(random()),
                     coverage: None,
+                    names_declined: false,
                 })]
             }
             Offers(writes) => vec![Offers(writes.iter().map(|(key, _)| invented(*key)).collect())],
-            Acks(writes) => vec![Acks(writes.iter().map(|(key, _)| invented(*key)).collect())],
+            Acks(writes, declined) => vec![Acks(writes.iter().map(|(key, _)| invented(*key)).collect(), declined)],
             Synced => vec![Offers((0..values::MAX_NAMED).map(|_| invented(random())).collect()), Synced],
             Answered | Digests(_) => vec![Synced, Answered],
             Changes(_) | Records(_) => Vec::new(),

@@ -142,6 +142,7 @@ pub(crate) struct OpenLink {
     /// Changes when the link begins anew.
     pub(crate) generation: Stamp,
     pub(crate) is_neighbor: bool,
+    pub(crate) is_keeper: bool,
     pub(crate) kind: NeighborKind,
     /// Whether the peer is no neighbor, and is in the directory of keepers or in `delivery.keepers`.
     pub(crate) is_listed: bool,

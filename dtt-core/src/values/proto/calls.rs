@@ -108,8 +108,10 @@ impl Call {
                     return Some(Answer::Done);
                 }
 
+                let takes = |link: &Link, write: &Write| may_store(link, write) || link.would_take(Role::Member, write);
+                let undelivered = || self.writes.iter().rev().filter(|write| !evidence.about(**write).is_delivered());
                 let may_take =
-                    |link: &Link| link.is_pending() || link.would_take(Role::Keeper) || link.would_take(Role::Member);
+                    |link: &Link| !link.has_role(Role::Passive) && undelivered().any(|write| takes(link, write));
                 let has_taker = evidence.links.values().any(|link| link.is_neighbor && may_take(link));
                 if has_taker { None } else { Some(Answer::Stranded) }
             }
@@ -135,8 +137,8 @@ impl WriteFacts<'_> {
     }
 }
 
-fn may_store(link: &Link) -> bool {
-    link.is_pending() || link.would_take(Role::Keeper)
+fn may_store(link: &Link, write: &Write) -> bool {
+    link.is_pending() || link.would_take(Role::Keeper, write)
 }
 
 impl Facts for WriteFacts<'_> {
@@ -162,17 +164,20 @@ impl Facts for WriteFacts<'_> {
     }
 
     fn may_be_stored_by_named(&self) -> bool {
-        let refuses = |link: &Link| link.state == LinkState::Unsupported || link.status().is_some_and(|it| it.is_full);
+        let refuses = |link: &Link| link.state == LinkState::Unsupported || link.declines(&self.write);
         self.evidence.view.named_keepers.iter().any(|keeper| !self.evidence.links.get(keeper).is_some_and(refuses))
     }
 
-    /// A stranded write is not given up, since every later `sync` asks for it again.
+    /// A stranded write is not given up, since every later `sync` asks for it again. So no call waits for a keeper that is out of reach.
+    /// But a keeper acknowledges nothing while its disk fails, not even the writes that it has stored before.
     fn awaits_absent_keeper(&self) -> bool {
-        false
+        let Evidence { view, links, .. } = self.evidence;
+        let mut keepers = view.links.iter().filter(|open| open.is_keeper).filter_map(|open| links.get(&open.peer));
+        keepers.any(|keeper| keeper.would_take(Role::Passive, &self.write))
     }
 
     fn may_be_stored(&self) -> bool {
-        self.evidence.view.may_find_keeper || self.evidence.links.values().any(may_store)
+        self.evidence.view.may_find_keeper || self.evidence.links.values().any(|link| may_store(link, &self.write))
     }
 
     fn is_delivered(&self) -> bool {
@@ -180,7 +185,7 @@ impl Facts for WriteFacts<'_> {
     }
 
     fn may_be_delivered(&self) -> bool {
-        self.evidence.links.values().any(|link| link.would_take(Role::Member))
+        self.evidence.links.values().any(|link| link.would_take(Role::Member, &self.write))
     }
 
     fn is_isolated(&self) -> bool {

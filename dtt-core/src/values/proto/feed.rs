@@ -46,6 +46,8 @@ pub(super) struct Feed {
     tracked: BTreeMap<KeyHash, Rank>,
     /// The writes that the peer wants acknowledged, and that the table lacks.
     awaited: BTreeSet<Write>,
+    /// Those of them for which the table has no room, until the peer has been told.
+    declined: BTreeSet<Write>,
     /// Those that the table has, each with the number of the change that has to reach the disk first.
     unacknowledged: VecDeque<(u64, Write)>,
 }
@@ -61,6 +63,7 @@ impl Feed {
             round: Round::Idle,
             tracked: BTreeMap::new(),
             awaited: BTreeSet::new(),
+            declined: BTreeSet::new(),
             unacknowledged: VecDeque::new(),
         }
     }
@@ -120,6 +123,16 @@ impl Feed {
         self.unacknowledged.extend(covered.map(|write| (serial, write)));
     }
 
+    /// The table has no room for a record, which would have covered the writes of its key up to its rank.
+    pub(super) fn note_declined(&mut self, (key, rank): Write) {
+        self.declined.extend(self.awaited.range((key, Rank::LOWEST)..=(key, rank)));
+    }
+
+    pub(super) fn next_declined(&mut self) -> Option<Update> {
+        let writes: Vec<Write> = std::iter::from_fn(|| self.declined.pop_first()).take(MAX_NAMED).collect();
+        (!writes.is_empty()).then(|| Update::Acks(Vec::new(), writes))
+    }
+
     /// Tells the peer of a winner that it follows. Without a form, the next digest announces the winner.
     pub(super) fn announce(&mut self, record: &Record, form: Option<Form>) {
         let key = record.key_hash();
@@ -145,6 +158,7 @@ impl Feed {
             || self.wanted.is_some()
             || !matches!(self.round, Round::Idle)
             || !self.unacknowledged.is_empty()
+            || !self.declined.is_empty()
     }
 
     /// Whether the peer wants nothing now, and does not follow the whole table.
@@ -155,7 +169,8 @@ impl Feed {
 
     pub(super) fn next_acks(&mut self, durable: u64) -> Option<Update> {
         let count = self.unacknowledged.partition_point(|(serial, _)| *serial <= durable).min(MAX_NAMED);
-        (count > 0).then(|| Update::Acks(self.unacknowledged.drain(..count).map(|(_, write)| write).collect()))
+        (count > 0)
+            .then(|| Update::Acks(self.unacknowledged.drain(..count).map(|(_, write)| write).collect(), Vec::new()))
     }
 
     /// Adds the next frames of each queue, so that none starves another.

@@ -70,6 +70,8 @@ pub(super) struct OpenWatch {
     /// The highest rank of each key that the peer was asked to acknowledge, and that it has acknowledged.
     asked: BTreeMap<KeyHash, Rank>,
     acks: BTreeMap<KeyHash, Rank>,
+    /// The highest rank of each key that the peer has declined.
+    declined: BTreeMap<KeyHash, Rank>,
     unasked: VecDeque<Write>,
     /// The ranks of its own keys that this leaf has stated.
     tracked: BTreeMap<KeyHash, Rank>,
@@ -131,9 +133,19 @@ impl Link {
         self.status().is_some() && !watch.has_work() && !watch.awaits_response() && watch.needs_room.is_none()
     }
 
-    /// Whether the peer has this role, and room for a write.
-    pub(super) fn would_take(&self, role: Role) -> bool {
-        self.status().is_some_and(|status| status.role == role && !status.is_full)
+    pub(super) fn has_role(&self, role: Role) -> bool {
+        self.status().is_some_and(|status| status.role == role)
+    }
+
+    /// Whether the peer has this role, and has not declined a write.
+    pub(super) fn would_take(&self, role: Role, write: &Write) -> bool {
+        self.has_role(role) && !self.declines(write)
+    }
+
+    /// A full table still takes a write that needs no more room, so only an earlier release declines all writes at once.
+    pub(super) fn declines(&self, (key, rank): &Write) -> bool {
+        let is_named = self.watch.declined.get(key) >= Some(rank);
+        self.status().is_some_and(|status| status.is_full && (is_named || !status.names_declined))
     }
 
     /// Whether the peer is a keeper that has a write on its disk.
@@ -326,6 +338,15 @@ impl OpenWatch {
             self.acks.insert(key, rank);
         }
         was_asked
+    }
+
+    /// Writes that this node has not asked about are ignored.
+    pub(super) fn note_declined_writes(&mut self, writes: Vec<Write>) {
+        for (key, rank) in writes {
+            if self.asked.get(&key) >= Some(&rank) && self.declined.get(&key) < Some(&rank) {
+                self.declined.insert(key, rank);
+            }
+        }
     }
 
     /// The peer has another role, so its earlier acknowledgments no longer count.

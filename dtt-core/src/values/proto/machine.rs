@@ -123,6 +123,8 @@ pub(crate) struct Machine {
     has_unannounced: bool,
     /// Whether the last Status said that the table is full.
     was_full: bool,
+    /// Whether it has declined more records since then than `too_large` can list.
+    has_unlisted_declines: bool,
     /// The number of the table's last change, and of the last one that is on disk.
     serial: u64,
     durable: u64,
@@ -161,6 +163,7 @@ impl Machine {
             declined_in: 0,
             has_unannounced: false,
             was_full: false,
+            has_unlisted_declines: false,
             serial: 0,
             durable: 0,
             declined: 0,
@@ -339,7 +342,24 @@ impl Machine {
         let key = record.key_hash();
         if self.too_large.len() < self.max_keys() || self.too_large.contains_key(&key) {
             self.too_large.insert(key, (record.rank(), cost(record)));
+        } else {
+            self.note_unlisted_decline();
         }
+        for (_, feed) in self.feeds.active_mut() {
+            feed.note_declined(record.write());
+        }
+    }
+
+    fn note_unlisted_decline(&mut self) {
+        if !std::mem::replace(&mut self.has_unlisted_declines, true) {
+            self.send_status();
+        }
+    }
+
+    /// The last record of a key that had no room, if it still has none.
+    fn declined_record(&self, key: &KeyHash) -> Option<Write> {
+        let (rank, _) = self.too_large.get(key)?;
+        Some((*key, *rank)).filter(|write| self.lacking_room(write).is_some())
     }
 
     /// The bytes that a write needs, if it was fetched before and still has no room.

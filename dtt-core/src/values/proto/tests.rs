@@ -457,7 +457,7 @@ fn a_closing_node_waits_for_a_neighbor_and_a_job_confirms_nothing() {
     let (mut swarm, [job, author, member]) = line([JOB, MEMBER, MEMBER]);
     let write = swarm.set(author, "key", LARGE).write();
     let call = swarm.with(author, |machine| machine.begin_call(Goal::HandOver));
-    swarm.inject_update((author, job), Update::Acks(vec![(hash_key("other"), write.1)]));
+    swarm.inject_update((author, job), Update::Acks(vec![(hash_key("other"), write.1)], Vec::new()));
     [(job, author), (author, job), (author, member)].into_iter().for_each(|pair| swarm.steps(pair, 10));
     assert_eq!(swarm.members[author].machine.answer(call), None);
     swarm.settle();
@@ -473,7 +473,7 @@ fn a_higher_rank_confirms_a_write_and_a_lower_one_does_not() {
     swarm.set_neighbors(author, keeper, true);
     let call = swarm.with(author, |machine| machine.begin_call(Goal::Confirm(write, 1)));
     swarm.steps((author, keeper), 2);
-    swarm.inject_update((author, keeper), Update::Acks(vec![older.write()]));
+    swarm.inject_update((author, keeper), Update::Acks(vec![older.write()], Vec::new()));
     swarm.steps((author, keeper), 10);
     assert_eq!(swarm.members[author].machine.answer(call), None);
     swarm.members[keeper].clock_us += 20;

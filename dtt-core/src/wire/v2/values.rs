@@ -209,6 +209,9 @@ pub struct Status {
     /// `None` if its release knows neither filters nor tracked keys.
     #[serde(deserialize_with = "trailing::or_default")]
     pub coverage: Option<Coverage>,
+    /// Whether [`Update::Acks`] names each write that the responder declines. Otherwise, a full responder may decline any write.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub names_declined: bool,
 }
 
 /// Whether a member has `values.keys`.
@@ -233,8 +236,8 @@ pub enum Update {
     Digests(Vec<Digest>),
     /// Ends a reconciliation.
     Synced,
-    /// The responder has these writes, or higher ranks of their keys.
-    Acks(Vec<Write>),
+    /// The responder has the first writes, or higher ranks of their keys. It has no room for the second ones.
+    Acks(Vec<Write>, #[serde(deserialize_with = "trailing::or_default")] Vec<Write>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -262,7 +265,11 @@ impl Frame for GetVoidedValues {}
 
 impl Frame for Update {
     fn is_valid(&self) -> bool {
-        !matches!(self, Self::Offers(writes) | Self::Acks(writes) if writes.len() > MAX_NAMED)
+        match self {
+            Self::Offers(writes) => writes.len() <= MAX_NAMED,
+            Self::Acks(held, declined) => held.len() + declined.len() <= MAX_NAMED,
+            _ => true,
+        }
     }
 }
 

@@ -183,6 +183,7 @@ impl Replica {
             peer: *peer,
             generation: link.generation(),
             is_neighbor: link.is_neighbor(),
+            is_keeper: link.is_keeper(),
             kind: link.kind(),
             is_listed: !link.is_neighbor()
                 && (self.directory.get(peer).is_some() || self.links.required.contains(peer)),

@@ -37,13 +37,22 @@ impl Machine {
 
     /// A request that breaks the protocol ends the watch.
     pub(crate) fn request(&mut self, handle: Handle, request: Request) {
+        let declined = match &request {
+            Request::Confirm(writes) => writes.iter().filter_map(|(key, _)| self.declined_record(key)).collect(),
+            _ => Vec::new(),
+        };
+
         let Some(feed) = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number) else { return };
         if let Request::Track(writes) = &request
             && feed.is_filtered()
         {
             self.followers.add(handle.peer, writes.iter().map(|(key, _)| *key));
         }
-        if !feed.request(request, &self.table, self.serial) {
+        let is_valid = feed.request(request, &self.table, self.serial);
+        for write in declined {
+            feed.note_declined(write);
+        }
+        if !is_valid {
             self.end_feed(handle.peer);
         }
         self.is_changed = true;
@@ -63,7 +72,13 @@ impl Machine {
         if std::mem::take(&mut feed.is_status_due) {
             let digest = self.table.select(&feed.watch.filters).digest();
             let coverage = Some(self.interest.coverage());
-            updates.push(Update::Status(Status { role: self.role, is_full: self.was_full, digest, coverage }));
+            updates.push(Update::Status(Status {
+                role: self.role,
+                is_full: self.was_full,
+                digest,
+                coverage,
+                names_declined: !self.has_unlisted_declines,
+            }));
         }
         feed.next_updates(&self.table, &mut updates);
         updates.extend(match self.role {
@@ -71,6 +86,7 @@ impl Machine {
             Role::Member => feed.next_acks(self.serial),
             Role::Passive => None,
         });
+        updates.extend(feed.next_declined());
         Some(updates)
     }
 

@@ -93,7 +93,8 @@ impl Machine {
 
     /// Whether a call needs more keepers than the neighbors may be, or the neighbors are slow.
     pub(super) fn awaits_keepers(&self) -> bool {
-        let may_be_keeper = |link: &&Link| link.is_neighbor && (link.is_pending() || link.would_take(Role::Keeper));
+        let has_room = |link: &Link| link.status().is_some_and(|status| status.role == Role::Keeper && !status.is_full);
+        let may_be_keeper = |link: &&Link| link.is_neighbor && (link.is_pending() || has_room(link));
         let needed = self.calls_for_keepers().map(Call::keepers_needed).max();
         self.calls_for_keepers().any(|call| call.is_overdue)
             || needed.is_some_and(|needed| self.links.values().filter(may_be_keeper).count() < needed)

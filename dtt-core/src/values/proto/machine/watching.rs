@@ -130,6 +130,7 @@ impl Machine {
         let is_full = |link: &Link| link.watch.needs_room.is_some() || self.was_full && link.watch.is_in_round();
         let is_full = self.links.active().any(|(_, link)| is_full(link));
         if std::mem::replace(&mut self.was_full, is_full) != is_full {
+            self.has_unlisted_declines &= is_full;
             self.send_status();
         }
         if !self.links.active().any(|(_, link)| link.watch.fetched > MAX_ANNOUNCED && link.watch.is_in_round()) {
@@ -182,7 +183,10 @@ impl Machine {
                 return link.watch.compare(&digests, &table);
             }
             Update::Synced => return link.watch.note_synced(),
-            Update::Acks(acks) => self.note_acks(handle, acks),
+            Update::Acks(acks, declined) => {
+                link.watch.note_declined_writes(declined);
+                self.note_acks(handle, acks);
+            }
             Update::Changes(_) | Update::Records(_) => return false,
         }
         true
@@ -222,6 +226,7 @@ impl Machine {
                 link.watch.note_offer(offer);
             } else {
                 self.decline(handle, self.room() + 1);
+                self.note_unlisted_decline();
             }
         }
     }

@@ -70,7 +70,7 @@ fn a_delivery_confirms_nothing_while_a_keeper_may_turn_up() {
     solo.change_links(|view| view.may_find_keeper = true);
     let (write, link) = (solo.write(record("a", 1, 0)), solo.meet(1, MEMBER));
     let call = solo.call(Goal::Confirm(write, 0));
-    solo.update(link, Update::Acks(vec![write]));
+    solo.update(link, Update::Acks(vec![write], Vec::new()));
     assert_eq!(solo.answer(call), None);
     solo.change_links(|view| view.may_find_keeper = false);
     assert_eq!(solo.answer(call), DONE);
@@ -151,14 +151,14 @@ fn a_peer_is_asked_once_for_each_write_and_role_in_frames_of_1024() {
 fn an_acknowledgment_counts_only_if_it_was_asked_for_and_is_of_the_present_role() {
     let mut solo = Solo::new(MEMBER);
     let (write, link) = (solo.write(record("a", 1, 0)), solo.meet(1, MEMBER));
-    solo.update(link, Update::Acks(vec![write]));
+    solo.update(link, Update::Acks(vec![write], Vec::new()));
     assert!(!solo.0.has_receipts_for_all());
     let call = solo.call(Goal::Confirm(write, 1));
-    solo.update(link, Update::Acks(vec![write]));
+    solo.update(link, Update::Acks(vec![write], Vec::new()));
     solo.update(link, Update::Status(status(KEEPER, None)));
-    solo.update(link, Update::Acks(vec![record("a", 2, 0).write()]));
+    solo.update(link, Update::Acks(vec![record("a", 2, 0).write()], Vec::new()));
     assert_eq!((solo.answer(call), solo.0.has_receipts_for_all()), (None, true));
-    solo.update(link, Update::Acks(vec![write]));
+    solo.update(link, Update::Acks(vec![write], Vec::new()));
     assert_eq!(solo.answer(call), DONE);
 }
 
@@ -168,9 +168,9 @@ fn the_acknowledgment_of_an_earlier_write_neither_confirms_nor_cancels_a_later_o
     let link = solo.meet(1, KEEPER);
     let [earlier, later] = [1, 2].map(|version| solo.write(record("a", version, 0)));
     let call = solo.call(Goal::Confirm(later, 1));
-    solo.update(link, Update::Acks(vec![earlier]));
+    solo.update(link, Update::Acks(vec![earlier], Vec::new()));
     assert_eq!((solo.answer(call), solo.0.has_receipts_for_all()), (None, false));
-    solo.update(link, Update::Acks(vec![later, earlier]));
+    solo.update(link, Update::Acks(vec![later, earlier], Vec::new()));
     assert_eq!((solo.answer(call), solo.0.has_receipts_for_all()), (DONE, true));
 }
 

@@ -47,7 +47,7 @@ fn a_row_is_unconfirmed_until_a_keeper_has_the_last_own_write_of_its_key() {
     for (link, write, settles) in
         [(member, &second, false), (keeper, &first, false), (keeper, &second, true), (other, &second, false)]
     {
-        let effects = effects(&mut solo, |it| assert!(it.update(link, Update::Acks(vec![write.write()]))));
+        let effects = effects(&mut solo, |it| assert!(it.update(link, Update::Acks(vec![write.write()], Vec::new()))));
         assert_eq!(effects, Vec::from_iter(settles.then(|| Effect::Put(row(&foreign, Settled)))));
     }
     let received = effects(&mut solo, |it| it.receive(member, vec![last.clone()], Arrival::Pushed, 0));

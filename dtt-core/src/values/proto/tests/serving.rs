@@ -14,7 +14,7 @@ const FRAMING: usize = 50 + 4 + 64;
 fn counts(solo: &mut Solo, feed: Handle) -> Vec<usize> {
     let count = |update| match update {
         Update::Changes(records) | Update::Records(records) => Some(records.len()),
-        Update::Offers(writes) | Update::Acks(writes) => Some(writes.len()),
+        Update::Offers(writes) | Update::Acks(writes, _) => Some(writes.len()),
         _ => None,
     };
     (0..4).flat_map(|_| solo.updates(feed)).filter_map(count).collect()
@@ -107,7 +107,7 @@ fn a_keeper_acknowledges_only_what_a_flush_has_covered() {
         assert_eq!(solo.updates(feed), []);
         solo.with(|it| it.flushed(due.unwrap()));
         due = solo.0.flush_due();
-        assert_eq!(solo.updates(feed), [Update::Acks(vec![write])]);
+        assert_eq!(solo.updates(feed), [Update::Acks(vec![write], Vec::new())]);
     }
     assert_eq!(due, None);
 }

@@ -34,7 +34,7 @@ pub(super) fn claims(count: usize) -> Vec<Write> {
 }
 
 pub(super) fn status(role: Role, digest: Option<u64>) -> Status {
-    Status { role, is_full: false, digest, coverage: Some(Coverage::Unfiltered) }
+    Status { role, is_full: false, digest, coverage: Some(Coverage::Unfiltered), names_declined: false }
 }
 
 /// The machine, and the link table that it sees.
