@@ -139,7 +139,7 @@ impl Fallback for Client {
             ..Wanted::default()
         };
         let response = self.control.call(self.peer, &GetMessages(wanted), None).await?;
-        self.read(response.boxed(), 0, &[], limit, |it| {
+        self.read(response.boxed(), 0, &[], limit, false, |it| {
             sessions.get_mut(&it.id).is_some_and(|numbers| numbers.remove(it.number))
         })
         .await
@@ -195,7 +195,7 @@ async fn pull_messages(client: &Client, greets: bool) -> Result<(), StreamError>
             None,
         )
         .await?;
-    client.read(response.boxed(), 0, &[], PULL_TIMEOUT, |_| true).await
+    client.read(response.boxed(), 0, &[], PULL_TIMEOUT, false, |_| true).await
 }
 
 /// The first half of request 4. It fails if the peer has no log.
@@ -219,7 +219,7 @@ async fn pull_log(client: &Client, log: &Log) -> Result<(), StreamError> {
     let partials = client.partials();
     send(&more, to_frames(log.index(|held| held.of_days(&days).collect::<Vec<_>>())));
     send(&more, to_frames(&partials));
-    client.read(response.boxed(), u64::MAX, &partials, PULL_TIMEOUT, |_| true).await
+    client.read(response.boxed(), u64::MAX, &partials, PULL_TIMEOUT, false, |_| true).await
 }
 
 /// If the stream has failed, its response says so.
@@ -246,7 +246,7 @@ fn serve_messages(delivery: Arc<Delivery>, peer: PeerId, request: &Wanted) -> Op
         let all = wanted.entry(id).or_default();
         *all = all.with(&numbers);
     }
-    let (logged, cached) = delivery.read(peer, wanted, |message| vec![message.envelope]);
+    let (logged, cached) = delivery.read(peer, wanted, None, |message| vec![message.envelope]);
     Some(logged.chain(cached).inspect(move |_| _ = Arc::as_ptr(&permit)).boxed())
 }
 
@@ -285,7 +285,7 @@ async fn serve_log(
         let wanted = log.index(|held| held.wanted(&days, theirs));
         // What the disk has not taken is left out, and the response then ends as incomplete.
         let end = log.flush().await.is_err().then_some(None);
-        Some(delivery.read(peer, wanted, frames).0.chain(stream::iter(end)).boxed())
+        Some(delivery.read(peer, wanted, None, frames).0.chain(stream::iter(end)).boxed())
     };
     Some(first.chain(later(rest)).inspect(move |_| _ = Arc::as_ptr(&permit)).boxed())
 }

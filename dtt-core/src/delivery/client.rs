@@ -167,12 +167,13 @@ impl Client {
 
     /// Fetches messages. Each frame may take `limit`.
     pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
+        let room = history::wait_for_room(&self.delivery, &self.subscribers, &sessions).await.filter(|_| !is_legacy);
         let before = self.partials();
         let began = Instant::now();
         let result = if is_legacy {
             Box::pin(self.want_legacy(sessions, limit)).await
         } else {
-            self.fetch(sessions, &before, limit).await
+            self.fetch(sessions, &before, limit, room).await
         };
         if let Err(error) = &result {
             probe::reached("want_stalled");
@@ -180,6 +181,7 @@ impl Client {
         }
 
         let end = match result {
+            Ok(()) if room.is_some() => WantEnd::Limited,
             Ok(()) => WantEnd::Complete,
             Err(_) if self.partials() != before => WantEnd::Resumable,
             Err(StreamError::BrokenPayload)
@@ -198,12 +200,14 @@ impl Client {
         mut sessions: BTreeMap<SessionId, Ranges>,
         partials: &[Begun],
         limit: Duration,
+        room: Option<usize>,
     ) -> Result<(), StreamError> {
         let max_payload = self.delivery.payloads.max() as u64;
         let want = Want {
             sessions: sessions.clone().into_iter().collect(),
             max_payload,
             partial: partials.iter().map(|it| (it.root, it.pieces.clone())).collect(),
+            max_bytes: room.map(|bytes| bytes as u64),
         };
 
         let frames = if self.peer == self.control.id() {
@@ -213,7 +217,7 @@ impl Client {
             self.control.call_counted(self.peer, &want, None, Some(received)).await?.boxed()
         };
 
-        self.read(frames, max_payload, partials, limit, |it| {
+        self.read(frames, max_payload, partials, limit, room.is_some(), |it| {
             sessions.get_mut(&it.id).is_some_and(|numbers| numbers.remove(it.number))
         })
         .await
@@ -229,13 +233,15 @@ impl Client {
     }
 
     /// Passes a response through the gate. Until an empty frame, payloads of up to `max_inline` bytes follow their envelopes. A refused
-    /// entry is skipped, and only an expected one renews the time `limit`.
+    /// entry is skipped, and only an expected one renews the time `limit`. If the response `is_history`, it is
+    /// dropped when the subscribers have no room left: an earlier release ignores the limit of a Want, and several peers may be sending.
     pub(crate) async fn read(
         &self,
         frames: BoxStream<'static, Result<Bytes, StreamError>>,
         mut max_inline: u64,
         partials: &[Begun],
         limit: Duration,
+        is_history: bool,
         mut is_expected: impl FnMut(&Verified) -> bool,
     ) -> Result<(), StreamError> {
         let Delivery { gate, log, payloads, .. } = &*self.delivery;
@@ -272,8 +278,10 @@ impl Client {
             }
 
             if let Some(message) = message {
-                history::wait_for_readers(&self.delivery, &self.subscribers, &message).await;
                 self.fetched.send(Fetched::Message(self.task, message.into())).await.or(Err(StreamError::Stopped))?;
+                if is_history && history::room(&self.delivery, &self.subscribers) == Some(0) {
+                    break;
+                }
                 deadline = Instant::now() + limit;
             }
         }

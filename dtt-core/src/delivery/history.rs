@@ -1,51 +1,94 @@
 //! Hands a history to its subscribers at their own pace. `events/history.rs` has their side.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use iroh::EndpointId;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     gate::{AuthorKeys, of_log},
-    replica::Verified,
     service::Delivery,
     timers,
 };
 use crate::{
     base::{ids::SessionId, ranges::Ranges, time::sleep},
-    events::{Deferred, Event, Gap, Message, Subscribers},
+    events::{Deferred, Event, Gap, HistoryLog, MIN_ROOM, Message, Subscribers},
     store::{Log, Stored},
 };
 
-/// Holds up the response that has brought an old message while a subscriber is behind. The Want stays open, so no wait for a gap begins.
-pub(super) async fn wait_for_readers(delivery: &Delivery, subscribers: &Subscribers, message: &Verified) {
-    if delivery.log.is_some() || !delivery.replica().is_replayed(&message.id, message.number) {
-        return;
+/// How many bytes of a history the subscribers have room for. `None` if nobody is reading one.
+pub(super) fn room(delivery: &Delivery, subscribers: &Subscribers) -> Option<usize> {
+    let is_sync_waiting = delivery.replica().is_sync_waiting();
+    subscribers.history_room(is_sync_waiting)
+}
+
+/// Delays a request for old messages until there is room, and returns that room. `None` if the request needs no limit.
+///
+/// No stream is open meanwhile, since unread streams would fill the window of a connection that all topics share. The replica still counts
+/// the messages as requested, so no wait for a gap begins.
+pub(super) async fn wait_for_room(
+    delivery: &Delivery,
+    subscribers: &Subscribers,
+    wanted: &BTreeMap<SessionId, Ranges>,
+) -> Option<usize> {
+    let is_old =
+        |(id, numbers): (&SessionId, &Ranges)| numbers.first().is_some_and(|it| delivery.replica().is_replayed(id, it));
+    if !wanted.iter().any(is_old) {
+        return None;
     }
 
     loop {
-        let is_sync_waiting = delivery.replica().is_sync_waiting();
-        if !subscribers.hold_up_history(is_sync_waiting) {
-            return;
+        let bytes = room(delivery, subscribers)?;
+        if bytes >= MIN_ROOM {
+            return Some(bytes);
         }
         sleep(timers::TICK).await;
     }
 }
 
-/// Refills the subscribers' queues from the log.
-pub(crate) async fn load_history(log: Arc<Log>, subscribers: Arc<Subscribers>, own: EndpointId) {
+impl HistoryLog for Arc<Log> {
+    fn holds(&self, id: &SessionId, number: u64) -> bool {
+        self.index(|held| held.contains(id, number))
+    }
+
+    fn keeps_all(&self, time: Duration, growth: usize) -> bool {
+        let health = self.health();
+        let is_young = health.oldest.unwrap_or_default().saturating_add(time) < Duration::from_millis(self.keep_ms);
+        !health.is_failing && is_young && health.bytes.saturating_add(growth as u64) < self.size
+    }
+}
+
+/// Refills the subscribers' queues from the log. Once the topic has `stopped`, it fills them a last time, and returns.
+pub(crate) async fn load_history(
+    log: &Arc<Log>,
+    subscribers: &Subscribers,
+    own: EndpointId,
+    stopped: &CancellationToken,
+) {
     let Some(needs_load) = subscribers.needs_load() else { return };
     let keys = AuthorKeys::new();
 
-    loop {
-        needs_load.notified().await;
-        for queue in subscribers.queues() {
+    let mut is_closing = false;
+    while !is_closing {
+        is_closing = stopped.run_until_cancelled(needs_load.notified()).await.is_none();
+        let mut queues = VecDeque::from(subscribers.queues());
+        while let Some(queue) = queues.pop_front() {
+            if is_closing {
+                queue.note_closing_log();
+            }
             let Some(items) = queue.begin_load() else { continue };
-            let found = read(&log, &items).await;
+            let found = read(log, &items).await;
             if let Some(reader) = queue.end_load(events_of(items, found, &keys, own)) {
                 reader.wake();
+            }
+
+            // While the topic is open, a queue that has more room notifies this task again.
+            if is_closing {
+                queues.push_back(queue);
             }
         }
     }

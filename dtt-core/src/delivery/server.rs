@@ -24,6 +24,7 @@ use crate::{
         ranges::Ranges,
         time::{sleep_until, timeout},
     },
+    events::EVENT_OVERHEAD,
     gossip::MAX_PUSH,
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
@@ -79,7 +80,7 @@ impl Delivery {
             Some(payload) if payload.length <= want.max_payload => inline::frames(message, Detached::PIECE, &partial),
             _ => vec![message.envelope],
         };
-        let (logged, cached) = self.read(peer, want.sessions.into_iter().collect(), frames);
+        let (logged, cached) = self.read(peer, want.sessions.into_iter().collect(), want.max_bytes, frames);
         logged
             .chain(stream::iter([Some(Bytes::new())]))
             .chain(cached)
@@ -92,6 +93,7 @@ impl Delivery {
         self: Arc<Self>,
         peer: PeerId,
         mut wanted: BTreeMap<SessionId, Ranges>,
+        max_bytes: Option<u64>,
         frames: impl Fn(Stored) -> Vec<Bytes> + Clone + Send + 'static,
     ) -> (ResponseBody, ResponseBody) {
         let mut logged = BTreeMap::new();
@@ -122,7 +124,7 @@ impl Delivery {
         let charge = |this: Arc<Self>| move |frame: Bytes| this.may_send(peer, frame.len()).then_some(frame);
         let retained = stream::iter(whole.into_iter().flat_map(frames.clone())).map(charge(self.clone()));
         let logged = match self.log.clone() {
-            Some(log) => read_log(log.reader().serve(logged), log, peer, frames),
+            Some(log) => read_log(log.reader().serve(logged), max_bytes.unwrap_or(u64::MAX), log, peer, frames),
             None => stream::empty().boxed(),
         };
         (logged.chain(retained).boxed(), stream::iter(cached).map(charge(self)).boxed())
@@ -230,14 +232,16 @@ impl Feed {
 /// The frames of a log's messages, as far as the peer's budget goes.
 fn read_log(
     serving: Serving,
+    max_bytes: u64,
     log: Arc<Log>,
     peer: PeerId,
     frames: impl Fn(Stored) -> Vec<Bytes> + Send + 'static,
 ) -> ResponseBody {
-    let batches = stream::unfold(Some(serving), async |serving| match serving?.next().await {
-        Some((messages, _)) if messages.is_empty() => None,
-        Some((messages, rest)) => Some((Some(messages), Some(rest))),
-        None => Some((None, None)),
+    let batches = stream::unfold(Some((serving, max_bytes)), async |state| {
+        let (serving, mut room) = state?;
+        let Some((mut messages, rest)) = serving.next().await else { return Some((None, None)) };
+        keep_within(&mut messages, &mut room);
+        (!messages.is_empty()).then(|| (Some(messages), (room > 0).then_some((rest, room))))
     });
     let allowed = batches.map(move |messages| {
         let frames: Vec<Bytes> = messages?.into_iter().flat_map(&frames).collect();
@@ -246,4 +250,14 @@ fn read_log(
     allowed
         .flat_map(|frames| stream::iter(frames.map_or(vec![None], |frames| frames.into_iter().map(Some).collect())))
         .boxed()
+}
+
+/// Drops the messages after the one that uses up the `room`, which is counted as in [`Want::max_bytes`].
+fn keep_within(messages: &mut Vec<Stored>, room: &mut u64) {
+    messages.retain(|message| {
+        let has_room = *room > 0;
+        let bytes = message.envelope.len() + message.payload.as_ref().map_or(0, Bytes::len) + EVENT_OVERHEAD;
+        *room = room.saturating_sub(bytes as u64);
+        has_room
+    });
 }

@@ -1,9 +1,15 @@
 //! A subscriber's queue while it holds a history. It is bounded by bytes, and drops nothing within that bound.
 //!
-//! Without a log, the fetch waits while the queue is long. With one, the queue keeps only the ids of further messages, and
-//! `delivery/history.rs` reads them back.
+//! The node asks only for as much of the history as there is [room](History::room) for. That room is in memory, or in a log that is far from
+//! its limits. The queue keeps only the ids of the messages in the log, and `delivery/history.rs` reads them back.
 
-use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    fmt::Debug,
+    ops::Range,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use iroh_gossip::proto::DeliveryScope;
 use tokio::sync::Notify;
@@ -17,13 +23,32 @@ use crate::{
 /// Bytes that wait in memory for a reader. It covers what members retransmit from memory by default, which may expire during a wait.
 const READ_AHEAD: usize = 8 << 20;
 /// What a queued event costs beside its content.
-pub(super) const EVENT_OVERHEAD: usize = 512;
+pub(crate) const EVENT_OVERHEAD: usize = 512;
+/// Less room than this is not worth a request.
+pub(crate) const MIN_ROOM: usize = 1 << 20;
 /// Bytes that are read back from the log at once.
 const LOAD_BYTES: usize = 1 << 20;
 /// For so long, others wait for a reader that takes nothing.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A reader that works off a batch within this time gets a larger one.
 const QUICK_BATCH: Duration = Duration::from_millis(500);
+
+/// A log as a place for messages that a subscriber has yet to read.
+pub(crate) trait HistoryLog: Debug + Send + Sync {
+    fn holds(&self, id: &SessionId, number: u64) -> bool;
+
+    /// Whether the log works, and would trim nothing within this time even if it grew by so many bytes.
+    fn keeps_all(&self, time: Duration, growth: usize) -> bool;
+}
+
+/// The events of a queue that are in memory.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Queued {
+    pub(super) bytes: usize,
+    pub(super) events: usize,
+    /// Whether the queue has a reader.
+    pub(super) is_claimed: bool,
+}
 
 /// What all queues of a topic with a history share.
 #[derive(Debug, Clone)]
@@ -32,6 +57,8 @@ pub(crate) struct HistoryLimits {
     max_bytes: usize,
     /// Set if the topic has a log. It is notified when a queue needs messages from there.
     pub(super) needs_load: Option<Arc<Notify>>,
+    /// Set once that log is open.
+    pub(super) log: Arc<OnceLock<Box<dyn HistoryLog>>>,
 }
 
 impl HistoryLimits {
@@ -42,6 +69,7 @@ impl HistoryLimits {
         (wants_history && protocol == Protocol::V2).then(|| Self {
             max_bytes: delivery.max_payload().saturating_mul(64).saturating_add(2 * READ_AHEAD),
             needs_load: config.log().path().is_some().then(Arc::default),
+            log: Arc::default(),
         })
     }
 }
@@ -106,43 +134,60 @@ impl Deferred {
     }
 }
 
-/// In each call, `queued` is the bytes of the queue's events in memory.
 #[derive(Debug)]
 pub(super) struct History {
     limits: HistoryLimits,
+    /// The option `event_capacity`.
+    capacity: usize,
     /// Whether `HistoryEnd` has been queued.
     has_ended: bool,
     deferred: VecDeque<Deferred>,
     deferred_bytes: usize,
+    deferred_count: u64,
     /// The events that are being read back.
     loading: u64,
     /// Since when the reader has taken nothing although others wait.
     stalled_since: Option<Instant>,
+    /// Whether that has lasted so long that the fetch goes on without the reader.
+    is_resting: bool,
+    is_closing: bool,
     /// When the reader took its last batch, and how many events that had.
     last_batch: Option<(Instant, usize)>,
 }
 
 impl History {
-    pub(super) fn new(limits: HistoryLimits) -> Self {
+    pub(super) fn new(limits: HistoryLimits, capacity: usize) -> Self {
         Self {
             limits,
+            capacity,
             has_ended: false,
             deferred: VecDeque::new(),
             deferred_bytes: 0,
+            deferred_count: 0,
             loading: 0,
             stalled_since: None,
+            is_resting: false,
+            is_closing: false,
             last_batch: None,
         }
     }
 
     /// Returns whether it has taken the event, which then does not go into memory.
-    pub(super) fn defer(&mut self, event: &Event, queued: usize) -> bool {
+    pub(super) fn defer(&mut self, event: &Event, queued: Queued) -> bool {
         self.has_ended |= *event == Event::HistoryEnd;
-        if self.limits.needs_load.is_none() || queued < READ_AHEAD && !self.has_deferred() {
+        let Some(log) = self.limits.log.get() else { return false };
+        let fits_into_memory = queued.bytes < READ_AHEAD || self.fills_to_capacity(queued);
+        if fits_into_memory && !self.has_deferred() {
             return false;
         }
 
-        match (Run::of(event), self.deferred.back_mut()) {
+        // Messages that were on their way when the room ran out keep their content, as long as memory allows.
+        let lacks_memory = self.deferred_bytes > self.limits.max_bytes / 2;
+        let leaves_it_to_log = self.is_resting || lacks_memory || self.is_log_safe(queued);
+        let run = Run::of(event).filter(|run| leaves_it_to_log && log.holds(&run.id, run.numbers.start));
+        self.deferred_count += 1;
+
+        match (run, self.deferred.back_mut()) {
             (Some(run), Some(Deferred::Logged(last))) if last.is_continued_by(&run) => {
                 last.numbers.end = run.numbers.end;
                 last.bytes += run.bytes;
@@ -156,11 +201,35 @@ impl History {
         true
     }
 
-    pub(super) fn note_read(&mut self, queued: usize) {
+    pub(super) fn note_read(&mut self, queued: Queued) {
         self.stalled_since = None;
+        self.is_resting = false;
+        self.ask_for_load(queued);
+    }
+
+    pub(super) fn note_closing(&mut self) {
+        self.is_closing = true;
+    }
+
+    pub(super) fn ask_for_load(&self, queued: Queued) {
         if let Some(needs_load) = self.limits.needs_load.as_ref().filter(|_| self.has_room_to_load(queued)) {
             needs_load.notify_one();
         }
+    }
+
+    /// Before the log closes, or trims what a resting reader has not read, the queue takes as many events as any other queue holds.
+    fn fills_to_capacity(&self, queued: Queued) -> bool {
+        (self.is_resting || self.is_closing) && queued.is_claimed && queued.events < self.capacity
+    }
+
+    /// Whether the log keeps all unread messages for as long as the slowest steady reader takes, also after those on their way have come.
+    fn is_log_safe(&self, queued: Queued) -> bool {
+        let unread = u32::try_from(queued.events as u64 + self.deferred_events()).unwrap_or(u32::MAX);
+        self.limits.log.get().is_some_and(|log| log.keeps_all(STALL_TIMEOUT * unread, self.limits.max_bytes / 2))
+    }
+
+    pub(super) fn has_log(&self) -> bool {
+        self.limits.needs_load.is_some()
     }
 
     /// How many events the reader may take now. While it works off a batch it takes nothing, and would count as stalled after a long one.
@@ -173,16 +242,16 @@ impl History {
         limit
     }
 
-    /// Whether a fetch goes at the reader's pace.
+    /// Whether a fetch may go at the reader's pace.
     pub(super) fn is_fetching(&self) -> bool {
-        !self.has_ended && self.limits.needs_load.is_none()
+        !self.has_ended
     }
 
-    fn has_room_to_load(&self, queued: usize) -> bool {
-        !self.deferred.is_empty() && self.loading == 0 && Self::needs_more(queued)
+    fn has_room_to_load(&self, queued: Queued) -> bool {
+        !self.deferred.is_empty() && self.loading == 0 && (Self::needs_more(queued) || self.fills_to_capacity(queued))
     }
 
-    pub(super) fn begin_load(&mut self, queued: usize) -> Option<Vec<Deferred>> {
+    pub(super) fn begin_load(&mut self, queued: Queued) -> Option<Vec<Deferred>> {
         if !self.has_room_to_load(queued) {
             return None;
         }
@@ -194,6 +263,7 @@ impl History {
         {
             bytes += item.loaded_bytes();
             self.deferred_bytes -= item.memory();
+            self.deferred_count -= item.events();
             self.loading += item.events();
             items.push(item);
         }
@@ -204,21 +274,33 @@ impl History {
         self.loading = 0;
     }
 
-    /// Whether the fetch has to wait for this reader.
-    pub(super) fn holds_up_fetch(&mut self, queued: usize, others_wait: bool, now: Instant) -> bool {
-        if queued < READ_AHEAD {
-            return false;
+    /// How many bytes of the history the node may fetch now, as far as this reader is concerned.
+    pub(super) fn room(&mut self, queued: Queued, others_wait: bool, now: Instant) -> usize {
+        let in_memory = if self.has_deferred() { 0 } else { READ_AHEAD.saturating_sub(queued.bytes) };
+        let in_log = if self.is_log_safe(queued) { READ_AHEAD.saturating_sub(self.deferred_bytes) } else { 0 };
+        let room = in_memory.max(in_log);
+
+        // A log has to fill whether or not anybody reads, so the log always counts as waiting.
+        let holds_others_up = room < MIN_ROOM && (others_wait || self.has_log());
+        if !holds_others_up || now - *self.stalled_since.get_or_insert(now) <= STALL_TIMEOUT {
+            return room;
         }
-        !others_wait || now - *self.stalled_since.get_or_insert(now) < STALL_TIMEOUT
+
+        self.is_resting = true;
+        self.ask_for_load(queued);
+        let is_loading = self.loading > 0 || self.has_room_to_load(queued);
+        if is_loading { 0 } else { READ_AHEAD }
     }
 
     /// Whether the reader is about to run out of events.
-    pub(super) fn needs_more(queued: usize) -> bool {
-        queued < READ_AHEAD / 2
+    pub(super) fn needs_more(queued: Queued) -> bool {
+        queued.bytes < READ_AHEAD / 2
     }
 
-    pub(super) fn is_over_limit(&self, queued: usize) -> bool {
-        queued + self.deferred_bytes > self.limits.max_bytes
+    pub(super) fn is_over_limit(&self, queued: Queued) -> bool {
+        // With a log, `event_capacity` bounds whatever else is in memory.
+        let in_memory = if self.has_log() { queued.bytes.min(READ_AHEAD) } else { queued.bytes };
+        in_memory + self.deferred_bytes > self.limits.max_bytes
     }
 
     /// Whether the rest of the history is in memory.
@@ -227,7 +309,7 @@ impl History {
     }
 
     pub(super) fn deferred_events(&self) -> u64 {
-        self.loading + self.deferred.iter().map(Deferred::events).sum::<u64>()
+        self.loading + self.deferred_count
     }
 
     fn has_deferred(&self) -> bool {

@@ -21,7 +21,7 @@ pub use self::message::{Gap, Message, MessageId, Origin};
 pub use self::{event::Event, member::Member, queue::Events};
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    history::{Deferred, HistoryLimits},
+    history::{Deferred, EVENT_OVERHEAD, HistoryLimits, HistoryLog, MIN_ROOM},
     queue::{Keep, Queue},
     subscribers::{Status, Subscribers},
 };

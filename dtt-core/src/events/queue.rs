@@ -13,7 +13,7 @@ use futures_util::Stream;
 use super::{
     coalescing::{coalesce, describes_state},
     event::Event,
-    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits},
+    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits, Queued},
     message::Gap,
 };
 use crate::base::{sync::Unpoisoned, time::Instant};
@@ -288,7 +288,7 @@ impl Queue {
 impl Queue {
     pub(super) fn begin_history(&self, limits: HistoryLimits) {
         if self.filter.is_none() {
-            self.lock().history = Some(History::new(limits).into());
+            self.lock().history = Some(History::new(limits, self.capacity).into());
         }
     }
 
@@ -299,13 +299,22 @@ impl Queue {
 
     pub(super) fn has_unread_history(&self) -> bool {
         let state = self.lock();
-        state.history.as_ref().is_some_and(|history| history.is_fetching()) && !History::needs_more(state.memory())
+        state.history.as_ref().is_some_and(|history| history.is_fetching() && !history.has_log())
+            && !History::needs_more(state.memory())
     }
 
-    pub(super) fn holds_up_history(&self, others_wait: bool, now: Instant) -> bool {
+    /// `None` if the queue holds no history.
+    pub(super) fn history_room(&self, others_wait: bool, now: Instant) -> Option<usize> {
         let mut state = self.lock();
         let queued = state.memory();
-        state.history.as_mut().is_some_and(|history| history.holds_up_fetch(queued, others_wait, now))
+        Some(state.history.as_mut()?.room(queued, others_wait, now))
+    }
+
+    /// The log is about to close, so [`Queue::begin_load`] asks for all that the queue can hold.
+    pub(crate) fn note_closing_log(&self) {
+        if let Some(history) = &mut self.lock().history {
+            history.note_closing();
+        }
     }
 
     /// What has to be read from the log next. [`Queue::end_load`] takes the result.
@@ -323,13 +332,15 @@ impl Queue {
         for event in events {
             state.push_back(event);
         }
+        state.history.as_ref()?.ask_for_load(state.memory());
         state.waker.take()
     }
 }
 
 impl State {
-    fn memory(&self) -> usize {
-        self.bytes + self.events.len() * EVENT_OVERHEAD
+    fn memory(&self) -> Queued {
+        let events = self.events.len();
+        Queued { bytes: self.bytes + events * EVENT_OVERHEAD, events, is_claimed: !self.unclaimed }
     }
 
     fn push_back(&mut self, event: Event) {

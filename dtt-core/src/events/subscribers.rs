@@ -4,7 +4,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::{Notify, watch};
 
-use super::{event::Event, history::HistoryLimits, queue::Queue};
+use super::{
+    event::Event,
+    history::{HistoryLimits, HistoryLog},
+    queue::Queue,
+};
 use crate::{
     base::{sync::Unpoisoned, time::Instant},
     discovery::TopicState,
@@ -123,15 +127,23 @@ impl Subscribers {
         self.lock().subscribers.iter().any(|queue| queue.would_overrun(events))
     }
 
-    /// Whether the fetch of a history has to wait for a reader.
-    pub(crate) fn hold_up_history(&self, is_sync_waiting: bool) -> bool {
+    /// How many bytes of a history the slowest reader has room for. `None` if nobody is reading one.
+    pub(crate) fn history_room(&self, is_sync_waiting: bool) -> Option<usize> {
+        self.history.as_ref()?;
         let mut inner = self.lock();
         inner.remove_dropped();
 
         let others_wait = is_sync_waiting || inner.subscribers.iter().any(|queue| queue.awaits_history());
         let now = Instant::now();
         // Each one is asked, so that the times of several stalled readers run side by side.
-        inner.subscribers.iter().filter(|queue| queue.holds_up_history(others_wait, now)).count() > 0
+        inner.subscribers.iter().filter_map(|queue| queue.history_room(others_wait, now)).min()
+    }
+
+    /// Lets the queues leave unread messages of a history in this log.
+    pub(crate) fn set_history_log(&self, log: impl HistoryLog + 'static) {
+        if let Some(history) = &self.history {
+            history.log.get_or_init(|| Box::new(log));
+        }
     }
 
     /// Whether the readers have so much of a history before them that none waits for the rest.

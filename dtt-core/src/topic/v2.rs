@@ -18,7 +18,7 @@ use super::{
 use crate::{
     access::{Access, AccessState},
     base::{error::Result, task, time::timeout},
-    delivery::{DeliveryDriver, Gate, Publisher, SearchEvent, load_history},
+    delivery::{DeliveryDriver, Gate, Publisher, SearchEvent},
     discovery::{
         KeepersInLog,
         findings::{Findings, KnownKeeper},
@@ -127,8 +127,8 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     if let Some(keepers) = saved_keepers.clone() {
         task::spawn(token.clone().run_until_cancelled_owned(keepers.run()));
     }
-    if let Some(log) = delivery.log.clone().filter(|_| subscribers.needs_load().is_some()) {
-        task::spawn(token.clone().run_until_cancelled_owned(load_history(log, subscribers.clone(), control.id())));
+    if let Some(log) = delivery.log.clone() {
+        subscribers.set_history_log(log);
     }
     values.start(control.clone(), token.clone());
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers.clone(), policy, token));

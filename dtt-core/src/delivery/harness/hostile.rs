@@ -80,7 +80,9 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
         0 => Request::FollowUp(input.bytes()),
         1 => {
             let sessions = vec![(session(swarm, input), ranges(input))];
-            Request::Want(Want { sessions, max_payload: number(input), partial: Vec::new() }.to_bytes())
+            Request::Want(
+                Want { sessions, max_payload: number(input), partial: Vec::new(), max_bytes: None }.to_bytes(),
+            )
         }
         _ => {
             let watch = Watch {

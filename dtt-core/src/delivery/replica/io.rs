@@ -180,6 +180,8 @@ pub(crate) struct CallId(pub(crate) u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WantEnd {
     Complete,
+    /// It was limited to the room for a history. If it has brought anything, the peer may have the rest too.
+    Limited,
     /// It has brought a part of a payload, and a retry continues from there.
     Resumable,
     /// It timed out within a payload, and a retry gets more time.

@@ -58,7 +58,7 @@ const MIN_PENDING: u64 = 1 << 20;
 pub(crate) struct Log {
     pub(super) file: File,
     pub(super) key: LogKey,
-    pub(super) keep_ms: u64,
+    pub(crate) keep_ms: u64,
     pub(crate) size: u64,
     /// The option `log.outbox`.
     pub(super) is_outbox: bool,

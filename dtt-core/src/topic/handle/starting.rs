@@ -10,8 +10,12 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt, future::select};
+use futures_util::{
+    FutureExt,
+    future::{OptionFuture, join, select},
+};
 use tokio::sync::{oneshot, watch};
+use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use super::{Inner, Topic};
@@ -20,6 +24,7 @@ use crate::{
         task::{self, Spawner},
         time::sleep,
     },
+    delivery::load_history,
     events::Keep,
     topic::{
         closer::{Closer, Progress},
@@ -66,20 +71,31 @@ impl Topic {
 
         let log = topic.own_log().cloned();
         let access = topic.inner.outbound.features().and_then(|it| Some(it.access.as_ref()?.state.clone()));
+        let own = topic.inner.outbound.features().map(|features| features.control.id());
+        let subscribers = topic.inner.parts.subscribers.clone();
         let (is_running, stopped) = oneshot::channel::<()>();
         // A task of its own, since a rotation of the application may block the driver, and `close` waits for the log without a limit.
         let close = async move {
-            requested.cancelled().await;
-            if let Some(log) = &log {
-                log.announce_closing();
-            }
-            token.run_until_cancelled(outbound.drain(close_timeout)).await;
-            token.cancel();
-            // The node had to stay for the drain, also if the program has dropped all handles.
-            drop(keep);
-            progress.send_modify(|progress| progress.is_drained = true);
+            let has_stopped = CancellationToken::new();
+            let stop = async {
+                requested.cancelled().await;
+                if let Some(log) = &log {
+                    log.announce_closing();
+                }
+                token.run_until_cancelled(outbound.drain(close_timeout)).await;
+                token.cancel();
+                // The node had to stay for the drain, also if the program has dropped all handles.
+                drop(keep);
+                progress.send_modify(|progress| progress.is_drained = true);
 
-            select(stopped, pin!(sleep(timers::DRIVER_STOP_TIMEOUT))).await;
+                select(stopped, pin!(sleep(timers::DRIVER_STOP_TIMEOUT))).await;
+                has_stopped.cancel();
+            };
+            // The log has to stay open until the subscribers have the part of their history that waits there.
+            let load =
+                log.as_ref().zip(own).map(|(log, own)| Box::pin(load_history(log, &subscribers, own, &has_stopped)));
+            join(stop, OptionFuture::from(load)).await;
+
             if let Some(access) = access {
                 access.close().await;
             }

@@ -227,6 +227,9 @@ pub struct Want {
     pub max_payload: u64,
     /// Roots of payloads, with the pieces that the opener has.
     pub partial: Vec<([u8; 32], Ranges)>,
+    /// The responder stops reading its log once it has sent so many bytes. A message counts 512 more than its envelope and its payload.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub max_bytes: Option<u64>,
 }
 
 /// Request 9: asks for the [`Have`] that confirms one message, once a log has written it and read it back.

@@ -72,8 +72,12 @@ impl Member {
     }
 
     pub(super) fn open_want(&mut self, id: TaskId, sessions: BTreeMap<SessionId, Ranges>, timeout: Duration) {
-        let want =
-            Want { sessions: sessions.clone().into_iter().collect(), max_payload: self.max_payload, partial: vec![] };
+        let want = Want {
+            sessions: sessions.clone().into_iter().collect(),
+            max_payload: self.max_payload,
+            partial: vec![],
+            max_bytes: None,
+        };
         self.request(id.peer, self.stream_of(id), Request::Want(want.to_bytes()));
         self.add_task(id, Kind::Want { sessions, timeout, has_payloads: true }, timeout);
     }

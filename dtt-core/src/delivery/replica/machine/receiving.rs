@@ -174,7 +174,7 @@ impl Replica {
 
     pub(crate) fn want_ended(&mut self, task: TaskId, end: WantEnd) {
         let now = self.now;
-        let is_complete = end == WantEnd::Complete;
+        let is_complete = matches!(end, WantEnd::Complete | WantEnd::Limited);
         let Some(link) = self.links.get_mut(&task.peer) else { return };
         let Some(want) = link.fetch.want.take_if(|want| want.number == task.number) else { return };
 
@@ -191,8 +191,9 @@ impl Replica {
             link.fetch.strikes += 1;
         }
 
+        let may_have_more = end == WantEnd::Limited && want.has_progress;
         for (id, unsent) in &want.sessions {
-            if is_complete && !unsent.is_empty() {
+            if is_complete && !may_have_more && !unsent.is_empty() {
                 link.fail(now, *id, unsent);
             }
             self.index.touch(*id);
