@@ -108,15 +108,34 @@ fn a_subscriber_that_never_reads_holds_up_sync_and_other_subscribers_for_5_s() {
 }
 
 #[test]
-fn what_a_small_log_has_trimmed_or_a_closed_one_cannot_read_is_reported() {
+fn a_steady_reader_gets_a_history_that_its_log_cannot_keep() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 150, 100_000).await;
+        for limit in ["log.size=1MB", "log.keep=20s"] {
+            let reader = world.peer().await.meet_with(&keeper, with_options(&format!("{WITH_LOG},{limit}"))).await;
+            let mut events = reader.topic.subscribe();
+            for expected in 0..150 {
+                assert_eq!(number(&next_message(&mut events).await), expected);
+                assert!(reader.topic.stats().queue_depth < 120);
+                sleep(seconds(4.9)).await;
+            }
+            reader.exit().await;
+        }
+    });
+}
+
+#[test]
+fn a_resting_reader_lets_a_small_log_fill_and_misses_only_what_exceeds_its_queue() {
     simulate(async |mut world| {
         let keeper = keeper_of(&mut world, COUNT, SIZE).await;
-        let reader = world.peer().await.meet_with(&keeper, with_options(&format!("{WITH_LOG},log.size=10MB"))).await;
+        let options = with_options(&format!("{WITH_LOG},log.size=10MB,event_capacity=700"));
+        let reader = world.peer().await.meet_with(&keeper, options).await;
         let mut events = reader.topic.subscribe();
-        let mut unread = reader.topic.subscribe();
-        assert!(sync(&reader).await);
+        sleep(seconds(30.0)).await;
+        assert_eq!(reader.topic.stats().received, u64::from(COUNT));
 
-        let mut next = 0;
+        receives(&mut events, 0..690).await;
+        let mut next = 690;
         let mut missed = 0;
         while next < COUNT {
             match next_of_history(&mut events).await {
@@ -128,11 +147,40 @@ fn what_a_small_log_has_trimmed_or_a_closed_one_cannot_read_is_reported() {
                 other => panic!("{other:?} in place of {next}"),
             }
         }
-        assert!((500..800).contains(&missed), "{missed}");
+        assert!((250..400).contains(&missed), "{missed}");
+    });
+}
 
-        reader.close(false).await;
-        let last = std::iter::from_fn(|| unread.try_next()).last();
-        assert!(matches!(last, Some(Event::Lagged(Some(1000..)))));
+#[test]
+fn a_fetched_history_stays_readable_after_a_close_as_far_as_the_queue_holds_it() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 150, 100_000).await;
+        for (option, readable) in [("", 150), (",event_capacity=110", 100)] {
+            let reader = world.peer().await.meet_with(&keeper, with_options(&format!("{WITH_LOG}{option}"))).await;
+            let mut events = reader.topic.subscribe();
+            assert!(sync(&reader).await);
+            reader.exit().await;
+
+            receives(&mut events, 0..readable).await;
+            let has_lagged = std::iter::from_fn(|| events.try_next()).any(|it| matches!(it, Event::Lagged(Some(_))));
+            assert_eq!(has_lagged, readable < 150);
+        }
+    });
+}
+
+/// The unread streams of a few topics would fill the window of their connection, and so stall all other topics.
+#[test]
+fn nothing_is_sent_to_a_resting_reader_that_its_node_does_not_take() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 600, SIZE).await;
+        let machine = Machine::new(&mut world);
+        let reader = machine.start().await.meet_with(&keeper, with_options(HISTORY)).await;
+        let _events = reader.topic.subscribe();
+        sleep(seconds(30.0)).await;
+
+        let received = reader.topic.stats().received as usize;
+        let sent = machine.network.traffic().replication;
+        assert!(received < 600 && sent < received * (SIZE + 250), "{sent} bytes for {received} messages");
     });
 }
 

@@ -8,7 +8,8 @@ use std::{
 
 use dtt_core::{
     DeliveryConfigBuilder, ErrorKind, Event, Events, JoinOptions, LogConfig, Message, MessageId, Node, Protocol,
-    SecretKey, Testnet, Ticket, Topic, TopicConfig, generate_secret_key, options::Options, simulation::run_on,
+    SecretKey, SyncOutcome, Testnet, Ticket, Topic, TopicConfig, generate_secret_key, options::Options,
+    simulation::run_on,
 };
 use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
@@ -185,6 +186,11 @@ pub(crate) async fn confirm(member: &Member, id: MessageId, stores: usize) -> Re
 pub(crate) async fn sync(member: &Member) -> bool {
     let node = member.peer.node.clone();
     member.peer.run(async move { node.sync(seconds(20.0)).await.unwrap() }).await
+}
+
+pub(crate) async fn sync_outcome(member: &Member) -> SyncOutcome {
+    let node = member.peer.node.clone();
+    member.peer.run(async move { node.sync_report(seconds(20.0)).await.unwrap().outcome }).await
 }
 
 pub(crate) async fn post_all(member: &Member, contents: Vec<Vec<u8>>) -> Vec<MessageId> {

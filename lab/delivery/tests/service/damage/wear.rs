@@ -31,11 +31,6 @@ fn rebuilds(machine: &Machine) -> usize {
     lock(&machine.disk).rebuilds.len()
 }
 
-async fn outcome(member: &Member) -> SyncOutcome {
-    let node = member.peer.node.clone();
-    member.peer.run(async move { node.sync_report(seconds(20.0)).await.unwrap().outcome }).await
-}
-
 async fn alone(machine: &Machine, ticket: &Ticket) -> Member {
     let member = machine.start().await.join_with(ticket, with_log()).await;
     sleep(seconds(5.0)).await;
@@ -160,11 +155,11 @@ fn one_sync_reports_what_damage_has_taken_before_it_was_confirmed() {
                 machine.set_cut_off(false);
                 let device = machine.meet(&keeper).await;
                 let expected = if is_confirmed { SyncOutcome::Complete } else { SyncOutcome::MessagesLost };
-                assert_eq!(outcome(&device).await, expected, "{table}");
+                assert_eq!(sync_outcome(&device).await, expected, "{table}");
                 device.exit().await;
 
                 let device = machine.meet(&keeper).await;
-                assert_eq!(outcome(&device).await, SyncOutcome::Complete, "{table}");
+                assert_eq!(sync_outcome(&device).await, SyncOutcome::Complete, "{table}");
                 device.exit().await;
                 keeper.exit().await;
             }
@@ -228,6 +223,33 @@ fn each_kind_of_refused_write_sets_store_failing_until_the_disk_has_room() {
             lock(&machine.disk).is_full = false;
             sleep(seconds(2.0)).await;
             assert_eq!(owner.topic.stats().store_failing, 0, "{kind}");
+        }
+    });
+}
+
+#[test]
+fn an_outbox_without_its_index_sends_what_it_holds_and_reports_only_what_it_had_trimmed() {
+    simulate(async |mut world| {
+        for (size, expected) in [("1MB", SyncOutcome::Complete), ("20kB", SyncOutcome::MessagesLost)] {
+            let ticket = Ticket::random();
+            let options = || with_options(&format!("{OUTBOX},log.size={size}"));
+            let mut device = Machine::new(&mut world);
+            for run in 0..3 {
+                let offline = device.start().await.join_with(&ticket, options()).await;
+                offline.publish(numbered(3 * run..3 * run + 3, 3000)).await;
+                offline.exit().await;
+                device.replace_key();
+            }
+            let held = device.durable(&ticket).await;
+            lose_first_row(&device, "sessions");
+
+            let server = Machine::new(&mut world);
+            let keeper = alone(&server, &ticket).await;
+            let sensor = device.start().await.meet_with(&keeper, options()).await;
+            assert_eq!(sync_outcome(&sensor).await, expected);
+            let mut stored = server.durable(&ticket).await;
+            stored.sort_unstable();
+            assert_eq!(stored, held);
         }
     });
 }

@@ -1,5 +1,6 @@
 //! Many devices and their keepers.
 
+mod absent_keepers;
 mod confirming;
 mod dialing;
 mod forwarding;
@@ -9,6 +10,7 @@ mod leaves;
 mod outboxes;
 mod overload;
 mod readers;
+mod refilling;
 mod scaling;
 
 use dtt_core::{Ticket, TopicStats};
