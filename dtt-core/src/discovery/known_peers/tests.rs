@@ -212,3 +212,28 @@ fn a_keeper_that_has_closed_does_not_wait_behind_the_commands_that_have_ended() 
 
     assert!(keeper.dials(30 * MINUTE).contains(&40));
 }
+
+#[test]
+fn a_node_without_a_neighbor_redials_the_last_eight_peers_that_its_program_has_named() {
+    let mut client = Node::new(FullMember, &[1]);
+    for standby in 2..=10 {
+        client.table.add_named(vec![peer(standby)]);
+        client.meet(standby, FullMember).part(standby, Closed);
+    }
+    assert_eq!(client.dialed(), [1, 3, 4, 5, 6, 7, 8, 9, 10]);
+    assert_eq!(client.table.contacts(UNIX).len(), 1);
+    assert_eq!(client.meet(1, FullMember).dialed(), [0; 0]);
+}
+
+#[test]
+fn keepers_that_the_directory_suspects_or_has_dropped_are_dialed_last_also_after_a_restart() {
+    for living in 1..=3 {
+        let mut device = Node::new(Leaf, &[]);
+        device.meet(1, Keeper).meet(2, Keeper).meet(3, Keeper);
+        let suspected = living % 3 + 1;
+        device.list(&[living, suspected], &[suspected]);
+
+        let saved = SavedPeer::decode(&SavedPeer::encode(&device.table.saved(UNIX))).unwrap();
+        assert_eq!(Node::restarted(Leaf, &[], saved).dials(Duration::ZERO)[0], living);
+    }
+}

@@ -134,6 +134,7 @@ impl Swarm {
                     peer: other.id,
                     generation,
                     is_neighbor,
+                    is_keeper: false,
                     kind: NeighborKind::Member,
                     is_listed,
                     is_needed,

@@ -70,6 +70,7 @@ fn each_release_reads_the_frames_of_the_other() {
             ack_mode: AckMode::Prompt,
             has_other_host: true,
             wants_downloads: true,
+            has_earlier_ids: true,
             ..watch(Some((77, 3)))
         },
     );

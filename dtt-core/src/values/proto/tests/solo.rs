@@ -76,6 +76,7 @@ impl Solo {
                 peer: [peer; 32],
                 generation,
                 is_neighbor,
+                is_keeper: false,
                 kind: NeighborKind::Member,
                 is_listed,
                 is_needed: true,
