@@ -4,6 +4,7 @@ mod acks;
 mod backlog;
 mod calls;
 mod catch_up;
+mod delays;
 mod downloads;
 mod fixtures;
 mod fleet;
