@@ -135,8 +135,11 @@ impl Session {
     /// unless it is from before the join: a slow link can delay gossip for long.
     pub(super) fn replay_end(&self, window: &Window) -> u64 {
         let first_gossiped = self.positions.first_gossiped().unwrap_or(u64::MAX);
-        let first_live = first_gossiped.max(self.timeline.end_at(window.joined - 1));
-        self.timeline.end_at(window.met.max(window.joined + window.age_error)).min(first_live)
+        let apparent_join = window.joined + window.age_error;
+        // A slow first round must not turn the gossip from after the first neighbor into history.
+        let live_since = apparent_join.min(window.connected);
+        let first_live = first_gossiped.max(self.timeline.end_at(live_since - 1));
+        self.timeline.end_at(window.met.max(apparent_join)).min(first_live)
     }
 
     /// Whether live subscribers are owed every message from the floor on, including those from before the join.
