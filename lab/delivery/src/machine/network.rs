@@ -191,6 +191,8 @@ pub(crate) struct Traffic {
     pub(crate) connections: usize,
     /// Not bytes either.
     pub(crate) datagrams: usize,
+    /// How often a process has gained a neighbor, however briefly.
+    pub(crate) new_neighbors: u64,
 }
 
 impl Network {
@@ -288,7 +290,9 @@ impl Network {
     }
 
     pub(crate) fn traffic(&self) -> Traffic {
-        lock(&self.state).traffic
+        let state = lock(&self.state);
+        let new_neighbors = state.reached.get("neighbor added").copied().unwrap_or(0);
+        Traffic { new_neighbors, ..state.traffic }
     }
 
     /// Sets internal limits of the engine for all processes.

@@ -2,7 +2,10 @@
 
 use super::Replica;
 use crate::{
-    base::ids::{PeerId, SessionId},
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+    },
     delivery::{
         replica::{
             catch_up::CatchUp,
@@ -18,6 +21,7 @@ use crate::{
 
 impl Replica {
     pub(crate) fn add_neighbor(&mut self, peer: PeerId) {
+        probe::reached("neighbor added");
         let now = self.now;
         self.load();
         self.startup.begin(now);
