@@ -10,6 +10,7 @@ use super::{
     violation,
 };
 use crate::{
+    machine::WINDOW,
     scenario::Step,
     trace::{Operation, OperationKind, Outcome},
     world::AUTHOR_WAIT,
@@ -132,12 +133,28 @@ pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Op
         {
             continue;
         }
-        let time = before(came, PROGRESS + wait_for_earlier(model, subscriber, id, came));
+        let held_back = wait_for_earlier(model, subscriber, id, came) + transfer_of_earlier(model, subscriber, id);
+        let time = before(came, PROGRESS + held_back);
         if let Some(source) = model.source(process, id, time.clone()).filter(|_| !trace.was_congested(time.clone())) {
             return violation(4, id, &format!("does not come during {time:.1?}, although process {source} has it"));
         }
     }
     None
+}
+
+/// How long the network takes for the messages of a session that a process still lacked when a later one was published. A simulated
+/// stream carries one window in the time that a packet travels.
+fn transfer_of_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId) -> Duration {
+    let trace = model.trace;
+    let own = &trace.processes[subscriber.process];
+    let since = trace.published[id].at.max(own.started);
+    let earlier = subscriber.got.range(MessageId::new(id.author, id.session, 0)..*id);
+    let transferred = earlier.filter(|(_, at)| **at > since).filter_map(|(other, _)| trace.published.get(other));
+    let bytes: usize = transferred.map(|it| it.size).sum();
+
+    let (site, distance) = &model.scenario.remote_site;
+    let distance = if site.contains(&own.member) { *distance } else { Duration::ZERO };
+    (model.scenario.delay + distance) * (bytes / WINDOW) as u32
 }
 
 /// "Waiting for a missing message" in guarantees.md: how long a message may have been held back behind its author's earlier ones.

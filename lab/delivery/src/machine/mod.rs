@@ -23,6 +23,7 @@ pub(crate) use audit::read_log;
 pub(crate) use disk::{Backup, Disk};
 pub(crate) use network::{Contact, Failure, Lookup, Nat, Network, Status, Traffic};
 pub(crate) use process::{Clock, EPOCH, Process};
+pub(crate) use stream::WINDOW;
 pub(crate) use tampering::{Place, Tamper};
 
 /// One thread runs everything, and a panic ends the run.

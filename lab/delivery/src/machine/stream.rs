@@ -13,7 +13,7 @@ use bytes::Bytes;
 use super::lock;
 
 /// Bytes that may be written and not yet read. It is less than QUIC allows, so that the workload reaches it.
-pub(super) const WINDOW: usize = 64 << 10;
+pub(crate) const WINDOW: usize = 64 << 10;
 /// The kind of a control request follows the frame of the header and its own length.
 const KIND_OFFSET: usize = 4 + 32 + 4;
 
