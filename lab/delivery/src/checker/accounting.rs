@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use dtt_core::{DeliveryConfig, EndpointId, MessageId};
+use dtt_core::{EndpointId, MessageId};
 
 use super::{
     model::{INTRODUCTION, MOMENT, Model, REACHABLE, before, ids},
@@ -61,10 +61,7 @@ fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &M
         return violation(3, id, "is missed, and from long before the join");
     }
     let source = model.source(process, id, before(at, REACHABLE));
-    // A member is out of reach while the link to it is saturated for a whole `delivery.gap_wait`.
-    let waited = model.trace.during(before(at, DeliveryConfig::default().gap_wait()));
-    let is_saturated = waited.iter().all(|sample| sample.is_congested);
-    let source = source.filter(|_| model.fits(member, id) && !is_saturated)?;
+    let source = source.filter(|_| model.fits(member, id) && !model.is_saturated(at))?;
     violation(4, id, &format!("is missed, although process {source} has it"))
 }
 

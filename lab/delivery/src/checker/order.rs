@@ -50,7 +50,7 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     let mut sources = model.sources(began_in, id, before(began, REACHABLE));
     let was_obtainable = sources.any(|source| model.trace.processes[source].id == Some(id.author));
     let is_judged = model.are_correct() && subscriber.is_prompt(model) && !subscriber.was_told(id);
-    if is_judged && (subscriber.has_cursor || knew_author) && was_obtainable {
+    if is_judged && (subscriber.has_cursor || knew_author) && was_obtainable && !model.is_saturated(began) {
         return violation(2, id, "comes after a later session, although its author was reachable");
     }
     None

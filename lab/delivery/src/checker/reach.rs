@@ -3,6 +3,8 @@
 
 use std::{ops::Range, time::Duration};
 
+use dtt_core::DeliveryConfig;
+
 use super::{
     exemptions::IDLE_TIMEOUT,
     model::{INTRODUCTION, MOMENT, Model, REACHABLE, before},
@@ -18,6 +20,13 @@ impl Model<'_> {
             is_known && self.is_listed(*keeper, time.clone()) && self.has_nobody_missed(*keeper, time.end)
         };
         self.trace.living(time.clone()).filter(|it| *it != process).filter(is_reachable).collect()
+    }
+
+    /// Whether the slow link has been congested for a whole `delivery.gap_wait`, which puts members out of reach. replication.md: a node
+    /// then stops waiting for an offer, "even if congestion has merely delayed it".
+    pub(super) fn is_saturated(&self, at: Duration) -> bool {
+        let waited = self.trace.during(before(at, DeliveryConfig::default().gap_wait()));
+        waited.iter().all(|sample| sample.is_congested)
     }
 
     /// Whether a keeper's advertisement has had the time to reach a process.
