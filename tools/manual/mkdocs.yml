@@ -69,6 +69,7 @@ nav:
       - docs/guides/fleets.md
       - docs/guides/mqtt.md
       - docs/guides/logs.md
+      - docs/guides/disk-failures.md
       - docs/guides/secrets.md
       - docs/guides/offline.md
       - docs/guides/relay.md
@@ -78,6 +79,9 @@ nav:
   - Reference:
       - docs/reference/contract.md
       - docs/reference/guarantees.md
+      - docs/reference/calls.md
+      - docs/reference/limits.md
+      - docs/reference/risks.md
       - docs/reference/command.md
       - docs/options.md
       - docs/reference/discovery-options.md
@@ -89,6 +93,7 @@ nav:
       - CHANGELOG.md
   - Specifications:
       - docs/reference/wire-v2.md
+      - docs/reference/connectivity.md
       - docs/reference/replication.md
       - docs/reference/values.md
       - docs/reference/access.md

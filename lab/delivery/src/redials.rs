@@ -1,4 +1,4 @@
-//! Whom a node has to dial again by itself, by "Dialing" in guarantees.md. No call shows a node's contacts, so this names only those
+//! Whom a node has to dial again by itself, by "Dialing" in connectivity.md. No call shows a node's contacts, so this names only those
 //! that it is sure to have.
 
 use std::{collections::BTreeSet, time::Duration};

@@ -62,7 +62,7 @@ fn older_list(model: &Model<'_>, process: usize) -> Option<String> {
     // An extension runs while its app is suspended, and the app sees later lists afterward.
     let previous =
         previous.map(|it| &model.trace.processes[it]).filter(|it| it.killed.is_some_and(|at| at <= own.started));
-    // guarantees.md: a log without a list "saves no list" until it has one that it can trust.
+    // access.md: a log without a list "saves no list" until it has one that it can trust.
     let previous = previous.filter(|it| !it.still_lacks_list);
     let lists: Vec<_> = previous.and_then(|it| it.lists.last()).into_iter().chain(&own.lists).collect();
     let pair = lists.windows(2).find(|pair| {
@@ -71,8 +71,8 @@ fn older_list(model: &Model<'_>, process: usize) -> Option<String> {
     Some(format!("access 6: the list goes back from version {} to {}", pair[0].version, pair[1].version))
 }
 
-/// guarantees.md: "Restoring the owner from a backup can open an invitation again", and "The owner's clock decides when an invitation
-/// expires."
+/// guarantees.md: "Restoring the owner from a backup can open an invitation again". risks.md: "The owner's clock decides when an
+/// invitation expires."
 fn invitation_reused(model: &Model<'_>, process: usize) -> Option<String> {
     let (invitation, _) = model.trace.invitation.as_ref().filter(|_| model.has_untouched_files(0))?;
     let most = match invitation {

@@ -1,4 +1,4 @@
-//! guarantees.md: "A calm swarm evicts nobody".
+//! connectivity.md: "A calm swarm evicts nobody".
 
 use std::{ops::Range, time::Duration};
 

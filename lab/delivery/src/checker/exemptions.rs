@@ -1,4 +1,4 @@
-//! Where a guarantee does not apply. Each case quotes the manual, from `docs/reference/guarantees.md` or a specification.
+//! Where a guarantee does not apply. Each case quotes the manual, from `docs/reference` or `docs/guides/disk-failures.md`.
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
@@ -25,7 +25,7 @@ const NOTICING: Duration = Duration::from_secs(30);
 const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// replication.md: a message may have been forgotten "If marks date it at most 60 s after the horizon".
 const AGE_TOLERANCE: Duration = Duration::from_secs(60);
-/// guarantees.md: "A keeper that is no neighbor counts as connected for 1 s after it answers the call."
+/// calls.md: "A keeper that is no neighbor counts as connected for 1 s after it answers the call."
 const ANSWER_LIFETIME: Duration = Duration::from_secs(1);
 /// How many entries of the directory may be alive before an unlisted keeper stays unlisted.
 const FEW_KEEPERS: usize = 4;
@@ -65,7 +65,7 @@ impl Model<'_> {
         self.member(process).is_unordered
     }
 
-    /// guarantees.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
+    /// disk-failures.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
@@ -87,9 +87,9 @@ impl Model<'_> {
                 .any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
 
-    /// guarantees.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
-    /// guarantees.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
-    /// "A join fails with the reason if opening needs the damaged page".
+    /// disk-failures.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
+    /// errors.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
+    /// by disk-failures.md, "A join fails with the reason if opening needs the damaged page".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
         let lacks_room =
@@ -99,23 +99,23 @@ impl Model<'_> {
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
 
-    /// guarantees.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
+    /// disk-failures.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
     /// side file was replaced by an older copy of itself".
     pub(super) fn is_noticeable(&self, harm: Harm) -> bool {
         matches!(harm, Harm::SideFileGone | Harm::SideFileDamaged)
     }
 
-    /// guarantees.md: `close` "returns only when the log is closed". A full disk refuses that work.
+    /// calls.md: `close` "returns only when the log is closed". A full disk refuses that work.
     pub(super) fn has_closed_log(&self, process: usize) -> bool {
         self.trace.processes[process].closed.is_some() && !self.has_full_disk(self.trace.processes[process].member)
     }
 
-    /// guarantees.md has an error for "The owner's disk is full".
+    /// errors.md has an error for "The owner's disk is full".
     pub(super) fn has_full_disk(&self, member: usize) -> bool {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::FullDisk(who, true) if *who == member))
     }
 
-    /// guarantees.md: "On a slow disk, that can take longer than `close_timeout`."
+    /// calls.md: "On a slow disk, that can take longer than `close_timeout`."
     pub(super) fn has_slow_disk(&self, member: usize) -> bool {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SlowDisk(who, true) if *who == member))
     }
@@ -158,7 +158,7 @@ impl Model<'_> {
         self.trace.rebuilds.iter().any(|(who, at)| *who == member && Some(*at) > last_harm && *at <= time.start)
     }
 
-    /// guarantees.md: after a rebuild, the node "withdraws its confirmations of the lost messages".
+    /// disk-failures.md: after a rebuild, the node "withdraws its confirmations of the lost messages".
     pub(super) fn has_withdrawn_lost(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let time = before(at, REACHABLE);
         let is_heard =
@@ -167,14 +167,14 @@ impl Model<'_> {
             && (is_heard || self.has_withdrawn(keeper, neighbor, at))
     }
 
-    /// guarantees.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise
+    /// disk-failures.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise
     /// within 30 s. It then withdraws its confirmations".
     fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let samples = self.trace.during(before(at, NOTICING + REACHABLE));
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
     }
 
-    /// guarantees.md: "A member that has lost its copy of the access list knows of no removal until another member tells it".
+    /// risks.md: "A member that has lost its copy of the access list knows of no removal until another member tells it".
     pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
         let member = self.member(process);
         let loses_list = |harm: Harm| harm.is_to_whole_log() || harm == Harm::List;
@@ -183,7 +183,7 @@ impl Model<'_> {
         !has_log && !has_folder
     }
 
-    /// From when on a message may be void. guarantees.md: "The first manifest names the messages in the owner's own log", and a member
+    /// From when on a message may be void. calls.md: "The first manifest names the messages in the owner's own log", and a member
     /// "gives void messages to nobody except the owner".
     pub(super) fn may_be_void(&self, id: &MessageId) -> Option<Duration> {
         let removal = self.trace.removal.as_ref().filter(|removal| removal.key == id.author)?;
@@ -207,7 +207,7 @@ impl Model<'_> {
         last == Some(Harm::Replaced) && !self.may_have_lost_index(process)
     }
 
-    /// guarantees.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
+    /// disk-failures.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
     /// second time". That concerns messages that the log "had already trimmed or lost".
     pub(super) fn may_have_lost_index(&self, process: usize) -> bool {
         self.incidents_until_open(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
@@ -226,7 +226,7 @@ impl Model<'_> {
         first_beyond.map_or(Duration::MAX, |process| process.started.max(self.old_from(id)))
     }
 
-    /// From when on a message may look old enough to be forgotten. guarantees.md: a liar can "Misstate ages".
+    /// From when on a message may look old enough to be forgotten. risks.md: a liar can "Misstate ages".
     fn old_from(&self, id: &MessageId) -> Duration {
         let began = self.trace.published[id].began;
         if self.may_have_wrong_age(id) || !self.are_correct() {
@@ -236,14 +236,14 @@ impl Model<'_> {
         }
     }
 
-    /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed", and if "A
-    /// member offers a message as old as the log's forgotten sessions".
+    /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
+    /// calls.md: the same if "A member offers a message as old as the log's forgotten sessions".
     fn may_have_forgotten_any(&self, at: Duration) -> bool {
         self.trace.published.keys().any(|id| self.remembered_until(id) <= at)
             || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
     }
 
-    /// guarantees.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions".
+    /// limits.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions".
     fn may_forget_trimmed(&self, member: usize, at: Duration) -> bool {
         let Some(limit) = self.scenario.limits.get("empty_sessions").filter(|_| at >= MIN_FORGOTTEN_AGE) else {
             return false;
@@ -254,7 +254,7 @@ impl Model<'_> {
         self.scenario.members[member].log.is_some_and(|log| !log.is_ample()) && sessions.len() + unknown > *limit
     }
 
-    /// guarantees.md: a keeper confirms a trimmed message "until its log has forgotten the session".
+    /// calls.md: a keeper confirms a trimmed message "until its log has forgotten the session".
     pub(super) fn may_have_forgotten(&self, keeper: usize, id: &MessageId, at: Duration) -> bool {
         let member = self.trace.processes[keeper].member;
         self.trace.published[id].began + MIN_FORGOTTEN_AGE <= at
@@ -262,14 +262,14 @@ impl Model<'_> {
             && self.may_forget_trimmed(member, at)
     }
 
-    /// guarantees.md: "A paused node dials no keeper", so it cannot find out that a listed one is gone.
+    /// calls.md: "A paused node dials no keeper", so it cannot find out that a listed one is gone.
     pub(super) fn may_await_resume(&self, process: usize, keeper: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;
         let is_paused = |sample: &Sample| sample.paused_neighbors.iter().any(|(paused, _)| *paused == process);
         trace.processes[keeper].id != trace.processes[process].id && trace.during(time).iter().any(is_paused)
     }
 
-    /// guarantees.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`
+    /// calls.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`
     /// is false if "the only keeper went away before it had said what it holds".
     pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, time) = (self.trace, time.start.saturating_sub(IDLE_TIMEOUT)..time.end);
@@ -284,9 +284,9 @@ impl Model<'_> {
         keepers.any(|keeper| has_left(keeper) || has_left(process) || trace.was_cut(time.clone()))
     }
 
-    /// The cases above, and guarantees.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
-    /// came after the subscriber's cursor." guarantees.md: the same if "the other members have forgotten sessions which it missed".
-    /// guarantees.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
+    /// The cases above, and limits.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
+    /// came after the subscriber's cursor." calls.md: the same if "the other members have forgotten sessions which it missed".
+    /// disk-failures.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let member = self.trace.processes[subscriber.process].member;
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(member, id, at);
@@ -298,7 +298,7 @@ impl Model<'_> {
     }
 
     /// Whether a `Lagged` at this time may stand for a message although a reachable member holds it: the message itself was trimmed, lost
-    /// or forgotten. After an unknown cursor, by guarantees.md, the subscriber can "Expect the whole log again".
+    /// or forgotten. After an unknown cursor, by calls.md, the subscriber can "Expect the whole log again".
     pub(super) fn may_lag_for(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
         let processes = &self.trace.processes;
         let member = processes[subscriber.process].member;
@@ -345,7 +345,7 @@ impl Model<'_> {
         contacts.any(|it| both_lived.contains(&it.open.start) && since <= it.open.end)
     }
 
-    /// guarantees.md: "A keeper that another member has failed to reach gets 1 s".
+    /// calls.md: "A keeper that another member has failed to reach gets 1 s".
     pub(super) fn has_nobody_missed(&self, keeper: usize, at: Duration) -> bool {
         let own = &self.trace.processes[keeper];
         let since = own.joined.unwrap_or(own.started) + MOMENT;
@@ -394,7 +394,7 @@ impl Model<'_> {
     }
 }
 
-/// Retained values. All quotations are from guarantees.md.
+/// Retained values. All quotations are from guarantees.md, calls.md, limits.md and values.md.
 impl<'a> Model<'a> {
     /// The guarantees of values "assume that no member lies", and "that all tables have room".
     pub(super) fn do_values_spread(&self) -> bool {

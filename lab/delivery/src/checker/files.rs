@@ -42,7 +42,7 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
 fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
     let (kind, error) = model.trace.processes[process].join_error.as_ref()?;
     let is_removed = *kind == ErrorKind::Refused && model.is_removed(process, Duration::MAX);
-    // guarantees.md has these errors for a node that joins with an invitation.
+    // errors.md has these errors for a node that joins with an invitation.
     let is_error_of_guests = match kind {
         ErrorKind::Refused | ErrorKind::NotAMember | ErrorKind::Lost => true,
         ErrorKind::System => model.has_full_disk(0) && error.contains("owner's disk"),
@@ -96,7 +96,7 @@ pub(super) fn is_reported(read: &[Seen], id: &MessageId) -> bool {
     read.iter().any(|seen| matches!(seen, Seen::Lagged) || seen.names(id))
 }
 
-/// guarantees.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
+/// disk-failures.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
 /// for those messages, and continues with the next ones." The exceptions concern logs that trim.
 fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
@@ -112,7 +112,7 @@ fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
     violation(3, id, "is lost with a damaged page, and readers are not told")
 }
 
-/// guarantees.md: if a log has messages but no list, "the node serves nobody, publishes nothing and saves no list until it has one that it
+/// access.md: if a log has messages but no list, "the node serves nobody, publishes nothing and saves no list until it has one that it
 /// can trust". That is the list of the owner, or of a member that the operator has named.
 fn missing_list(model: &Model<'_>, process: usize) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[process]);

@@ -23,7 +23,7 @@ pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     violations
 }
 
-/// guarantees.md: "After power cuts of up to ten minutes, in any order, a leaf has a keeper as its host within 90 s of the return of a
+/// connectivity.md: "After power cuts of up to ten minutes, in any order, a leaf has a keeper as its host within 90 s of the return of a
 /// keeper that it knows or that its ticket names".
 fn without_keeper(model: &Model<'_>, leaf: usize) -> Option<String> {
     let Model { scenario, trace, .. } = *model;
@@ -56,7 +56,7 @@ fn times_in_reach(samples: &[Sample], leaf: usize, keeper: usize) -> impl Iterat
     samples.split(is_hindered).filter_map(|stretch| Some(stretch.first()?.at..stretch.last()?.at))
 }
 
-/// guarantees.md: "A leaf has one host", and "keeps a further host only while that one has no other neighbor".
+/// replication.md: "A leaf has one host", and "keeps a further host only while that one has no other neighbor".
 fn several_hosts(model: &Model<'_>, leaf: usize) -> Option<String> {
     let has_several = |sample: &Sample| {
         let hosts = sample.neighbors_of(leaf).filter(|it| !model.member(*it).only_publishes);
@@ -67,7 +67,7 @@ fn several_hosts(model: &Model<'_>, leaf: usize) -> Option<String> {
     is_lasting.then(|| format!("has several hosts during {time:.1?}"))
 }
 
-/// guarantees.md: "Until its program reads messages, an outbox stores only its own".
+/// replication.md: "Until its program reads messages, an outbox stores only its own".
 fn unasked_message(model: &Model<'_>, leaf: usize) -> Option<String> {
     let trace = model.trace;
     let own = &trace.processes[leaf];

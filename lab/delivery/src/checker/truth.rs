@@ -52,7 +52,7 @@ fn has_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) ->
         || model.may_have_trimmed(process.member, id, at) && was_ever_stored(model, keeper, id, at)
 }
 
-/// guarantees.md: "A keeper trims confirmed messages too, and goes on confirming them". So an earlier state of its disk has the message.
+/// calls.md: "A keeper trims confirmed messages too, and goes on confirming them". So an earlier state of its disk has the message.
 fn was_ever_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) -> bool {
     let member = model.trace.processes[keeper].member;
     let began = model.trace.published[id].began;
@@ -219,7 +219,7 @@ fn unanswered<'a>(model: &'a Model<'a>, call: &'a Operation) -> impl Iterator<It
 fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
     let (trace, end) = (model.trace, call.time.end);
     let is_near = |it: &usize| model.may_seem_connected(call.process, *it, call.time.clone());
-    // guarantees.md: after the loss of its log's file, "the node stores and confirms no messages".
+    // disk-failures.md: after the loss of its log's file, "the node stores and confirms no messages".
     let has_file = |it: &usize| !trace.is_detached(*it, end);
     let keepers: Vec<usize> = keepers(model, call).into_iter().filter(is_near).filter(has_file).collect();
     // The catch-up has ended with somebody.

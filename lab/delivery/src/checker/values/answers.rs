@@ -130,7 +130,7 @@ fn not_at_named_keeper(values: &Values<'_>, call: &Operation, write: usize) -> O
     (!is_stored).then(|| format!("values answers: {} is at no named keeper after sync", values.name(write)))
 }
 
-/// guarantees.md: "A leaf's answer proves only what that leaf holds", so a node with an unreached contact waits for a full member.
+/// values.md: "A leaf's answer proves only what that leaf holds", so a node with an unreached contact waits for a full member.
 fn lacks_source(values: &Values<'_>, call: &Operation) -> bool {
     let model = values.model;
     let follows_values = model.has_whole_table(call.process) || model.member(call.process).has_filters();

@@ -1,4 +1,4 @@
-//! A leaf gets the values that its program has asked for, and no others. All quotations are from "Values on a leaf" in guarantees.md.
+//! A leaf gets the values that its program has asked for, and no others. All quotations are from "Values on a leaf" in values.md.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A watch tells old values from changes. All quotations are from "Replayed values" in guarantees.md.
+//! A watch tells old values from changes. All quotations are from "Replayed values" in values.md.
 
 use super::Values;
 use crate::{
@@ -27,7 +27,7 @@ pub(super) fn check(values: &Values<'_>) -> Vec<String> {
     violations
 }
 
-/// "Later changes lack the flag, even after an outage." A node has caught up at the latest when `values` returns, but "a leaf's flag
+/// "Later changes lack the flag, even after an outage." A node has caught up at the latest when `values` returns, but "a leaf's catch-up
 /// waits" for a full member.
 fn is_news(values: &Values<'_>, change: &Change, write: usize) -> bool {
     let model = values.model;

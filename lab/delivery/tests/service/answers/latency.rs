@@ -1,4 +1,4 @@
-//! How many round trips and flushes each call takes in a healthy swarm. `docs/reference/guarantees.md` has the same table.
+//! How many round trips and flushes each call takes in a healthy swarm. `docs/reference/limits.md` has the same table.
 
 use std::time::Duration;
 
