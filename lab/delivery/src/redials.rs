@@ -85,7 +85,7 @@ impl Redials<'_> {
         self.last_connection(process, other).map_or(self.trace.processes[process].started, |sample| sample.at)
     }
 
-    /// "A peer that has closed in order gets only the long backoff", unless it is named, or the node is no keeper and reaches none.
+    /// "A peer that has closed cleanly gets only the long backoff", unless it is named, or the node is no keeper and reaches none.
     fn is_spared(&self, process: usize, contact: usize) -> bool {
         let processes = &self.trace.processes;
         let is_named = processes[contact].id.is_some_and(|id| processes[process].first_contacts.contains(&id));

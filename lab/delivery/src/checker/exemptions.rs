@@ -36,7 +36,7 @@ impl Model<'_> {
         !self.scenario.has(Feature::FaultyMember)
     }
 
-    /// guarantees.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
+    /// replication.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
     pub(super) fn are_clocks_right(&self) -> bool {
         !self.scenario.has(Feature::WrongClock)
     }
@@ -75,7 +75,7 @@ impl Model<'_> {
         self.trace.incidents.iter().any(|it| it.member == member && it.harm == Harm::List && it.at <= at)
     }
 
-    /// guarantees.md: for `messages_lost`, "damage to the log has taken an unconfirmed value, or the index of an unconfirmed message".
+    /// guarantees.md: for `messages_lost`, "damage to the log has destroyed an unconfirmed value, or the index of an unconfirmed message".
     pub(super) fn may_have_lost_unconfirmed(&self, process: usize) -> bool {
         let own = &self.trace.processes[process];
         let is_earlier = |other: usize| other != process && self.trace.processes[other].member == own.member;
@@ -269,8 +269,8 @@ impl Model<'_> {
         trace.processes[keeper].id != trace.processes[process].id && trace.during(time).iter().any(is_paused)
     }
 
-    /// calls.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`
-    /// is false if "the only keeper went away before it had said what it holds".
+    /// calls.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`".
+    /// guarantees.md: `sync` is false if "the only keeper went away before it had said what it holds".
     pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, time) = (self.trace, time.start.saturating_sub(IDLE_TIMEOUT)..time.end);
         let has_left = |other: usize| {
@@ -382,8 +382,8 @@ impl Model<'_> {
                 && trace.processes[other].started > published.began
                 && !measurers.iter().any(|measurer| trace.were_connected(other, *measurer, floor..came))
         };
-        // guarantees.md: with a log, live subscribers "may get a message from long before the join, if no member that has measured the
-        // message's age is reachable".
+        // replication.md: with a log, live subscribers "may get a message from long before the join, if no member that has measured the
+        // message's age responds".
         let has_true_age =
             member.log.is_none() || !measurers.is_empty() && !trace.living(floor..came).any(may_have_estimate);
         has_true_age

@@ -172,8 +172,8 @@ fn not_at_named_keeper(model: &Model<'_>, call: &Operation, id: &MessageId) -> O
     violation(7, id, "is at no named keeper after sync")
 }
 
-/// guarantees.md: with `log.outbox` or `delivery.keepers`, a message that the log holds "is not lost while a known keeper has not
-/// declined it, or no member of the ticket has answered".
+/// guarantees.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds "while a known keeper has not
+/// declined the message, or while no member of the ticket has answered".
 fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
     let own = &model.trace.processes[call.process];
     let member = model.member(call.process);

@@ -67,7 +67,7 @@ fn is_old(values: &Values<'_>, change: &Change, write: usize) -> bool {
     })
 }
 
-/// "Only a write that reaches the node at once lacks it: one of up to 4 KiB, between connected members."
+/// "Only a write that reaches the node at once lacks the flag: one of up to 4 KiB, between connected members."
 ///
 /// Whether such a write was still passing between lasting neighbors after the watcher had started.
 fn was_in_transit(values: &Values<'_>, change: &Change, write: usize) -> bool {
