@@ -222,11 +222,63 @@ def removal() -> str:
     return svg(FOOT + 15, parts)
 
 
+def storing() -> str:
+    steps = [
+        ("author's memory", "broadcast, without a log", "survives no failure", "of the author", DHT),
+        ("author's log", "broadcast, with a log", "survives a crash", "of the process", BOB),
+        ("author's disk", "flush", "also survives", "a power loss", BOB),
+        ("keeper's disk", "confirm(id, stores=1)", "also survives the loss", "of the author's disk", ALICE),
+    ]
+    parts: list[str] = []
+    for index, (place, call, first_line, second_line, color) in enumerate(steps):
+        x = 111 + 206 * index
+        parts += [text(x, 36, call, size=13, bold=True), *box(x, 68, 150, place, COLORS[color])]
+        parts += [text(x, 108, first_line, size=13), text(x, 126, second_line, size=13)]
+        if index > 0:
+            parts += pointer(68, x - 127, x - 79)
+    legend = "Each box shows where the message is once the call above it has returned. confirm needs no earlier flush."
+    return svg(185, [*parts, text(WIDTH // 2, 166, legend, size=13, color=FAINT)])
+
+
+def fleet() -> str:
+    north, south, office = 230, 610, WIDTH // 2
+    leaves = {"pump-7": (130, north), "pump-8": (330, north), "pump-9": (510, south), "pump-10": (710, south)}
+    parts = [
+        f'<path d="M {north} 135 H {south} L {office} 40 z" fill="none" stroke="{FAINT}" stroke-width="3"/>',
+        f'<path d="M 330 233 L {south - 60} 152" stroke="{COLORS[BOB]}" stroke-width="2" stroke-dasharray="5 4"/>',
+        text(425, 184, "if north fails", size=12, color=COLORS[BOB], anchor="end"),
+        text(office, 125, "copy each other", size=12),
+    ]
+    for name, (x, host) in leaves.items():
+        parts.append(f'<path d="M {x} 233 L {host} 152" stroke="{COLORS[BOB]}" stroke-width="2"/>')
+        parts += [*box(x, 250, 110, name, COLORS[BOB]), text(x, 286, "leaf with an outbox", size=12)]
+    parts += box(office, 40, 170, "office: reads and sets", COLORS[DHT])
+    parts += box(north, 135, 190, "north: keeper and host", COLORS[ALICE])
+    parts += box(south, 135, 190, "south: keeper and host", COLORS[ALICE])
+    legend = "Each leaf connects to one host. Readings go up as messages, and settings come down as values."
+    return svg(345, [*parts, text(WIDTH // 2, 326, legend, size=13)])
+
+
+def syncing() -> str:
+    parts = [
+        *lane(BOB, "program", "on a sensor"),
+        *lane(DHT, "sensor's node", "its log has messages 0 to 9"),
+        *lane(ALICE, "keeper", "its log has messages 0 to 6"),
+        *arrow(95, BOB, DHT, "sync"),
+        *arrow(130, DHT, ALICE, "1. compare what both hold", "messages and values", both=True),
+        *arrow(190, ALICE, DHT, "2. requests 7 to 9"),
+        *arrow(240, DHT, ALICE, "3. sends 7 to 9"),
+        *arrow(295, ALICE, DHT, "4. confirms 0 to 9", "after flushing its log"),
+        *arrow(345, DHT, BOB, "complete", "after flushing its own log"),
+    ]
+    return svg(FOOT + 15, parts)
+
+
 def main() -> int:
     if sys.argv[1:] not in ([], ["--check"]):
         print(__doc__, file=sys.stderr)
         return 2
-    for draw in (members, joining, repair, cursors, nat_paths, removal):
+    for draw in (members, joining, repair, cursors, nat_paths, removal, storing, fleet, syncing):
         path = Path(__file__).with_name(f"{draw.__name__.replace('_', '-')}.svg")
         if not sys.argv[1:]:
             path.write_text(draw())

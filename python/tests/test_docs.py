@@ -24,6 +24,7 @@ DOCUMENTS = [*INTRODUCTIONS, "docs/guides/offline.md", "docs/guides/secrets.md"]
 SELF_CONTAINED = [
     *sorted(f"docs/concepts/{page.name}" for page in ROOT.glob("docs/concepts/*.md")),
     "docs/guides/recipes.md",
+    "docs/what-is-safe.md",
 ]
 HEAD = "import dtt\nNODE = dtt.Testnet.node_config_for({!r})\n"
 

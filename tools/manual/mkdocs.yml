@@ -25,6 +25,7 @@ markdown_extensions:
 nav:
   - Overview: README.md
   - docs/tutorial.md
+  - docs/what-is-safe.md
   - docs/how-it-works.md
   - docs/guides/choosing.md
   - Concepts:
