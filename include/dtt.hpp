@@ -8,6 +8,14 @@
 #ifndef DTT_HPP
 #define DTT_HPP
 
+// A compiler goes on after an #error, so the rest of the file is in the last branch.
+#if __cplusplus < 201703L && !(defined(_MSVC_LANG) && _MSVC_LANG >= 201703L)
+#error "dtt.hpp needs C++17 or newer: compile with -std=c++17 or /std:c++17, or include dtt.h instead"
+#elif !defined(__cpp_exceptions) && !defined(_CPPUNWIND) && !(defined(_MSC_VER) && !defined(__clang__))
+// Visual C++ compiles `throw` even without /EHsc.
+#error "dtt.hpp needs exceptions: compile without -fno-exceptions, or include dtt.h instead"
+#else
+
 #include "dtt.h"
 
 #include <algorithm>
@@ -1681,4 +1689,5 @@ template <size_t I>
 struct tuple_element<I, dtt::value> : remove_reference<decltype(declval<dtt::value &>().get<I>())> {};
 } // namespace std
 
+#endif // C++17 with exceptions
 #endif
