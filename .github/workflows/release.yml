@@ -51,7 +51,7 @@ jobs:
         with:
           gradle-version: "9.3.1"
       - run: tools/dist/aar
-      - run: mvn --batch-mode install:install-file -Dfile=dtt.aar -DpomFile=dtt.pom
+      - run: mvn --batch-mode install:install-file -Dfile=dtt.aar -DpomFile=dtt.pom -Dsources=dtt-sources.jar
         working-directory: target/aar
       - name: Let the emulator use KVM
         run: sudo chmod 666 /dev/kvm
@@ -66,6 +66,8 @@ jobs:
           path: |
             target/aar/dtt.aar
             target/aar/dtt.pom
+            target/aar/dtt-sources.jar
+            target/aar/dtt-android-symbols.zip
           if-no-files-found: error
 
   apple:
@@ -90,10 +92,11 @@ jobs:
           done
       - run: ditto -c -k --keepParent target/xcframework/static/CDtt.xcframework CDtt.xcframework.zip
       - run: ditto -c -k --keepParent target/xcframework/dynamic/CDtt.xcframework CDtt-dynamic.xcframework.zip
+      - run: ditto -c -k target/xcframework/symbols CDtt-dynamic-symbols.zip
       - uses: actions/upload-artifact@v6
         with:
           name: part-apple
-          path: CDtt*.xcframework.zip
+          path: CDtt*.zip
           if-no-files-found: error
 
   release:
