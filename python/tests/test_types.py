@@ -46,6 +46,7 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
             "../lab/bench/backup.py",
             "../lab/bench/addresses.py",
             "../docs/pictures",
+            "../bindings/kotlin/plain_records.py",
             "../tools/manual",
             "../tools/generate",
             "../tools/test/suites.py",
@@ -80,5 +81,6 @@ def test_the_style_is_ruffs() -> None:
     where += ["../lab/bench/sessions.py", "../lab/bench/backup.py", "../lab/bench/addresses.py", "../tools/manual"]
     where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
     where += ["../lab/fuzz/corpus.py", "../tools/test/suites.py", "../lab/compare"]
+    where += ["../bindings/kotlin/plain_records.py"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)
