@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 import threading
 import warnings
 import weakref
+from collections.abc import Callable
 from dataclasses import dataclass
 from types import TracebackType
 from typing import TYPE_CHECKING, overload
@@ -162,7 +164,10 @@ class BaseNode:
             stands = "closed" if self.closed else "new" if self._native is None else "open"
         return f"<dtt.{type(self).__name__} {self.id.short()} {stands}>"
 
-    def __del__(self) -> None:
+    def __del__(self, _is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        # By then the exit has closed every node, and Python may have cleared this module's names.
+        if _is_finalizing():
+            return
         native = getattr(self, "_native", None)
         if native is None or self._was_closed or _wait.is_forked():
             return

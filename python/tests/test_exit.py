@@ -373,3 +373,15 @@ began.wait()
 def test_a_later_exit_handler_can_wait_for_a_daemon_thread(testnet: dtt.Testnet, work: str) -> None:
     done = run_program(LATE_HANDLER, work, *testnet.bootstrap)
     assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_a_node_may_outlive_the_modules_of_dtt(testnet: dtt.Testnet) -> None:
+    """Python clears the modules that are still in use, the newest first. A Django server exits this way."""
+    source = """
+import os, sys, dtt.blocking
+node = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[1:]))
+node.start()
+os.kept = (node, list(sys.modules.values()))
+"""
+    result = run_program(source, *testnet.bootstrap)
+    assert (result.returncode, result.stderr) == (0, "")
