@@ -8,7 +8,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE
+from conftest import PATIENCE, run_program
 from holders import one_way
 from test_cli import dtt_command
 from test_cli_reasons import line_with
@@ -116,6 +116,21 @@ def test_the_library_warns_of_ambiguous_limits_only(caplog: pytest.LogCaptureFix
         "log.keep: 1.095 means a decimal fraction, not 1095; write 1095, or 1.0950 for the fraction",
         "log.size: 4096 means 4096 bytes, not 4096 KiB; write 4096B or 4096KiB",
     ]
+
+
+def test_a_typed_number_of_bytes_causes_no_warning() -> None:
+    # A subclass of int reaches the engine as bare digits, as the numbers of the other languages do.
+    program = """
+import dtt.blocking
+from dtt import _dtt
+from dtt.cli import _offline
+class Size(int): ...
+with dtt.blocking.Node(_offline.isolated()):
+    for size in 4096, 20000, 4095:
+        _dtt.check_option("log.size", Size(size))
+"""
+    said = run_program(program).stderr
+    assert "4095 means" in said and said.count(" means ") == 1, said
 
 
 def test_a_ticket_file_is_no_name_of_an_open_topic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -24,6 +24,13 @@ pub(crate) fn ambiguous_limit(key: &str, text: &str) -> Option<String> {
     Some(format!("{key}: {readings}"))
 }
 
+/// [`ambiguous_limit`] for an option that a program sets by its key. The bindings' typed setters pass a number of bytes as bare digits, so
+/// those are suspect only if they would also be valid as MiB.
+pub(crate) fn ambiguous_argument(key: &str, text: &str) -> Option<String> {
+    let is_byte_count = text.parse::<u64>().is_ok_and(|number| number > MAX_MEBIBYTES);
+    if is_byte_count { None } else { ambiguous_limit(key, text) }
+}
+
 /// Many languages write a point between the thousands.
 fn point_readings(text: &str) -> Option<String> {
     let numbers = text.split(|sign: char| !sign.is_ascii_digit() && sign != '.');

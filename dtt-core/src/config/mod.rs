@@ -23,8 +23,8 @@ pub use bootstrap::{BootstrapConfig, BootstrapConfigBuilder};
 pub(crate) use delivery::MAX_PAYLOAD;
 pub use delivery::{DeliveryConfig, DeliveryConfigBuilder, SlowMembers};
 pub use dht::{DhtConfig, DhtConfigBuilder};
-pub(crate) use log::ambiguous_limit;
 pub use log::{LogConfig, LogConfigBuilder};
+pub(crate) use log::{ambiguous_argument, ambiguous_limit};
 pub use merge::{
     BubbleMergeConfig, BubbleMergeConfigBuilder, BubbleMergeSettings, MergeConfig, MergeConfigBuilder,
     MessageOverlapMergeConfig, MessageOverlapMergeConfigBuilder, MessageOverlapMergeSettings,

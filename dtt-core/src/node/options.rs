@@ -27,7 +27,7 @@ use crate::{
         redaction::redact_tokens,
     },
     config::{
-        TopicConfig, ambiguous_limit,
+        TopicConfig, ambiguous_argument, ambiguous_limit,
         table::{DEFAULT, Group, WORDS, joined},
     },
 };
@@ -117,7 +117,7 @@ impl Options {
     pub fn set(&mut self, key: &str, text: &str) -> Result<()> {
         self.set_quietly(key, text)?;
 
-        if let Some(warning) = ambiguous_limit(key, text) {
+        if let Some(warning) = ambiguous_argument(key, text) {
             warn(&warning);
         }
 
