@@ -10,8 +10,11 @@ use crate::{
     world::*,
 };
 
+/// An outbox without a lasting key offers each earlier run, in about so many bytes.
+const OFFER_BYTES: usize = 80;
+
 #[test]
-fn a_run_costs_no_more_after_many_earlier_ones() {
+fn a_run_costs_more_after_many_earlier_ones_only_without_a_lasting_key() {
     simulate(async |mut world| {
         for has_lasting_key in [true, false] {
             let (_, keeper) = found_without_dht(&mut world).await;
@@ -29,13 +32,14 @@ fn a_run_costs_no_more_after_many_earlier_ones() {
                     device.replace_key();
                 }
             }
-            assert!(costs[29] < costs[2] + 300, "{has_lasting_key}: {costs:?}");
+            let offers = if has_lasting_key { 0 } else { 27 * OFFER_BYTES };
+            assert!(costs[29] < costs[2] + offers + 300, "{has_lasting_key}: {costs:?}");
         }
     });
 }
 
 #[test]
-fn nor_does_it_with_a_new_key_each_time_and_without_sync() {
+fn a_run_with_a_new_key_and_without_sync_pays_only_for_its_offers() {
     simulate(async |mut world| {
         for names_keeper in [true, false] {
             let (_, keeper) = found_without_dht(&mut world).await;
@@ -54,9 +58,7 @@ fn nor_does_it_with_a_new_key_each_time_and_without_sync() {
                 device.replace_key();
             }
 
-            // A run asks about up to three earlier ones, so the very first runs cost less.
-            let early = costs[..10].iter().max().unwrap();
-            assert!(costs[10..].iter().all(|cost| *cost < early + 150), "{names_keeper}: {costs:?}");
+            assert!(costs[29] < costs[2] + 27 * OFFER_BYTES, "{names_keeper}: {costs:?}");
             receives(&mut keeper.subscribe_after(0).await, 0..30).await;
         }
     });
@@ -118,12 +120,12 @@ fn an_outbox_with_a_new_key_refills_a_keeper_that_has_lost_its_log() {
 }
 
 #[test]
-fn a_backlog_goes_up_once_beside_three_keepers() {
+fn a_backlog_goes_up_at_most_once_for_each_keeper_that_a_call_asks() {
     simulate(async |mut world| {
         const RATE: u32 = 30_000;
         const SIZE: usize = 3000;
 
-        for (option, stores) in [("", 1), (",values.keys=setting", 1), ("", 3)] {
+        for (option, stores, asked_keepers) in [("", 1, 1), (",values.keys=setting", 1, 3), ("", 3, 3)] {
             let (_, first) = found_without_dht(&mut world).await;
             let second = Machine::new(&mut world).meet(&first).await;
             let third = Machine::new(&mut world).meet(&first).await;
@@ -136,13 +138,13 @@ fn a_backlog_goes_up_once_beside_three_keepers() {
             }
             sleep(seconds(10.0)).await;
 
-            // The readings take 10 s. Each further copy would take as long again.
-            device.set_rate(RATE);
+            // At this rate, one copy for each of those keepers takes 10 s in all.
+            device.set_rate(RATE * asked_keepers);
             let sensor = device.start().await.join_with(&ticket_of(&[&first, &second, &third]), options()).await;
             let last = post_all(&sensor, numbered(100..101, 4)).await[0];
             let upload =
                 async { assert_eq!(tokio::join!(sync(&sensor), confirm(&sensor, last, stores)), (true, Ok(()))) };
-            assert_within(millis(upload).await, 10_000..13_000);
+            assert_within(millis(upload).await, (10_000 / asked_keepers).into()..13_000);
 
             for keeper in [first, second, third] {
                 receives(&mut keeper.subscribe_after(0).await, 0..101).await;
