@@ -196,16 +196,15 @@ impl CatchUp {
         open.peek().is_some() && open.all(|(_, link)| self.has_answer(link) && link.table() != TableKind::Whole)
     }
 
-    /// The one rule for what an answer proves. A leaf's shows only what that leaf holds, which suffices if this node is a keeper that
-    /// has caught up before, or knows of nobody who holds more.
+    /// The one rule for what an answer proves. A leaf's shows only what that leaf holds, which suffices if this node is a keeper, or
+    /// knows of nobody who holds more. Reporting a key as absent takes more.
     fn suffices(&self, sources: &Sources<'_>, link: &Link) -> bool {
         let Scope::Values(purpose) = self.scope else { return true };
-        let only_sets_flags = sources.is_keeper && purpose == Purpose::Replay;
-        if link.table() == TableKind::Whole || sources.has_caught_up_before || only_sets_flags {
-            return true;
-        }
         if purpose == Purpose::ProveAbsence && !self.proves_absence(sources, link) {
             return false;
+        }
+        if link.table() == TableKind::Whole || sources.is_keeper {
+            return true;
         }
 
         // Without `values.keys`, calls have never waited for a ticket's members, and programs may have tickets that are stale.

@@ -63,7 +63,7 @@ fn only_a_log_that_has_caught_up_before_answers_from_its_own_table() {
             let laptop = machine.start().await.join_with(&ticket, with_log()).await;
             introduce(&laptop, &pump).await;
             assert_eq!(count(&laptop, "door").await, if has_caught_up { Ok(0) } else { Err(ErrorKind::Timeout) });
-            assert_eq!(sync(&laptop).await, has_caught_up);
+            assert_eq!(count(&laptop, "own").await, Ok(1));
         }
     });
 }

@@ -141,7 +141,15 @@ fn a_keeper_a_controller_and_a_leaf_catch_up_with_only_filtered_devices() {
             let hub = world.peer().await.join_with(&ticket, with_options(options)).await;
             let pump = device(&mut world, &hub, "setting").await;
             set(&pump, "state", "on").await;
-            assert_eq!(keys(&hub, "#").await.unwrap(), ["state"], "{options}");
+            assert_eq!(keys(&hub, "state").await.unwrap(), ["state"], "{options}");
+
+            // Rule 4 of the contract: a new log cannot tell whether the ticket's silent member has further keys.
+            let all = keys(&hub, "#").await;
+            if options == "log.path=/log" {
+                assert_eq!(all, Err(dtt_core::ErrorKind::Timeout));
+            } else {
+                assert_eq!(all.unwrap(), ["state"], "{options}");
+            }
             assert!(sync(&hub).await, "{options}");
 
             set(&hub, "setting", "60").await;
