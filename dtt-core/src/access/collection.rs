@@ -241,7 +241,10 @@ impl Collector {
     async fn reach(&self, member: &PeerId) -> Option<EndpointId> {
         let state = &self.commands.exchange.state;
         let id = EndpointId::from_bytes(member).ok()?;
-        let is_reached = *member == state.own || state.role(member).is_some() && self.commands.reach(id).await;
+        if *member == state.own {
+            return Some(id);
+        }
+        let is_reached = state.role(member).is_some() && self.commands.reach(id).await;
         is_reached.then_some(id)
     }
 

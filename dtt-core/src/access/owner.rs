@@ -258,7 +258,8 @@ impl Owner<'_> {
         let view = &*self.view;
         let names = &view.names;
         let is_changed = names.rosters.len() > 1 || content != names.merged();
-        if view.lists.len() > 1 || entries != view.merged() || is_changed && !view.lacks_names() {
+        let can_sign_change = || is_changed && !view.lacks_names();
+        if view.lists.len() > 1 || entries != view.merged() || can_sign_change() {
             self.view.add(List::sign(self.topic, self.key, self.view.version() + 1, entries));
         }
         if is_changed || self.view.lacks_names() {

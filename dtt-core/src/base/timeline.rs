@@ -151,7 +151,10 @@ mod tests {
             for number in 0..400 {
                 timeline.note(number + 1, time(number));
             }
-            for span in timeline.spans().filter(|span| pause == 0 && span.first > 0 || span.first >= 200) {
+            for span in timeline.spans().filter(|span| {
+                let is_steady = pause == 0 && span.first > 0;
+                is_steady || span.first >= 200
+            }) {
                 for number in span.first..span.end {
                     assert!((span.estimate(number) - time(number)).abs() <= tolerance, "{number}");
                     assert_eq!(span.first_since(span.estimate(number) - 1), number);

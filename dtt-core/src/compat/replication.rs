@@ -112,8 +112,10 @@ impl Fallback for Client {
                 !delivery.update(|replica| replica.younger_than(IDLE_PULL_INTERVAL.as_millis() as u64, 0)).is_empty()
             };
             if !delivery.membership.is_paused()
-                && pulled
-                    .is_none_or(|at| at.elapsed() >= IDLE_PULL_INTERVAL || at.elapsed() >= PULL_INTERVAL && is_active())
+                && pulled.is_none_or(|at| {
+                    let is_due_while_active = || at.elapsed() >= PULL_INTERVAL && is_active();
+                    at.elapsed() >= IDLE_PULL_INTERVAL || is_due_while_active()
+                })
             {
                 match delivery.log.as_ref().filter(|_| has_log) {
                     Some(log) => pull_log(self, log).await?,

@@ -43,7 +43,8 @@ struct Item<'a> {
 
 impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
     fn line(&mut self, line: &str) -> Result<()> {
-        if line.is_empty() || self.is_file && line.starts_with(['#', ';']) {
+        let is_comment = self.is_file && line.starts_with(['#', ';']);
+        if line.is_empty() || is_comment {
             return Ok(());
         }
         // Any stray line would pass for a filter.
@@ -128,7 +129,8 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         let is_option = row.kind == Kind::Filters
             && !item.is_quoted
             && item.text.split([' ', ':']).next().is_some_and(|word| word.contains('.') && self.row(word).is_some());
-        if !is_list(row) && is_separate || is_option {
+        let is_extra_value = !is_list(row) && is_separate;
+        if is_extra_value || is_option {
             return Err(Error::argument(row.key, "key=value is needed after the comma, or quotes around the value"));
         }
 
@@ -153,7 +155,10 @@ impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
         let mut tails =
             text.match_indices(|c: char| c.is_whitespace() || c == ';').map(|(at, c)| &text[at + c.len()..]);
         if text.starts_with('=')
-            || tails.any(|tail| self.starts_with_key(tail) || self.is_file && tail.starts_with(';'))
+            || tails.any(|tail| {
+                let is_comment = self.is_file && tail.starts_with(';');
+                self.starts_with_key(tail) || is_comment
+            })
         {
             let problem =
                 "the value runs into other text; write a comma before an option, # before a comment, or quotes";

@@ -250,7 +250,8 @@ impl DeliveryDriver {
         let deadline = self.delivery.replica().deadline();
         let is_paused = delivery.membership.is_paused();
         let now = delivery.clock.now().mono;
-        let is_asleep = is_paused && !delivery.membership.has_neighbors() || deadline == Duration::MAX;
+        let is_at_rest = is_paused && !delivery.membership.has_neighbors();
+        let is_asleep = is_at_rest || deadline == Duration::MAX;
 
         // The runtime's timers take up to a millisecond even if their time has come.
         let is_due = deadline <= now;

@@ -167,7 +167,8 @@ fn main_cause(evidence: &Evidence) -> String {
 /// Tags and proofs of membership depend on the time, so a member with another clock looks like a node of another topic.
 fn has_reached_non_member(evidence: &Evidence) -> bool {
     let has_found_member = evidence.search.shows_members() || evidence.near.is_some_and(|near| near.seen > 0);
-    evidence.search.has_unanswered_join || evidence.has_seen_any_node && !has_found_member
+    let has_seen_only_others = evidence.has_seen_any_node && !has_found_member;
+    evidence.search.has_unanswered_join || has_seen_only_others
 }
 
 fn why_no_member(evidence: &Evidence) -> String {

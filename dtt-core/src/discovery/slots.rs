@@ -94,7 +94,8 @@ impl Slots {
         let present = self.keys.slots_at(unix_seconds).first().copied();
         let known = self.slot(slot);
         known.was_stored = known.stored;
-        let is_urgent = self.urgent.is_none() || self.urgent < present && Some(slot) == present;
+        let is_new_present_slot = self.urgent < present && Some(slot) == present;
+        let is_urgent = self.urgent.is_none() || is_new_present_slot;
         if is_urgent {
             self.urgent = present;
         }

@@ -108,7 +108,8 @@ impl Message {
     /// Whether it was received from the author itself, by gossip or in response to a request. The log does not record this.
     pub fn is_direct(&self) -> bool {
         let is_from_author = self.origin.is_some_and(|origin| origin.author == self.delivered_from);
-        self.scope.is_direct() || is_from_author && self.cursor.is_none()
+        let is_live_from_author = is_from_author && self.cursor.is_none();
+        self.scope.is_direct() || is_live_from_author
     }
 }
 

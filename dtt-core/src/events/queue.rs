@@ -354,7 +354,8 @@ impl State {
         let Some(history) = &mut self.history else { return false };
 
         let fits = self.events.len() <= capacity / 2 && (!self.unclaimed || self.bytes <= UNCLAIMED_BYTES / 2);
-        if history.is_complete() && fits || history.is_over_limit(queued) {
+        let can_release_history = history.is_complete() && fits;
+        if can_release_history || history.is_over_limit(queued) {
             self.end_history();
             return false;
         }

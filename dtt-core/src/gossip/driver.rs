@@ -382,8 +382,9 @@ impl GossipDriver {
     fn can_broadcast(&self) -> bool {
         let links = self.links.iter().filter(|(peer, _)| self.neighbors.contains(*peer)).map(|(_, link)| link);
         let fastest = || links.clone().filter(|it| !it.skips()).map(|it| (it.last_broadcast, it.can_broadcast())).max();
-        self.links.active().all(|(_, link)| link.can_broadcast())
-            || links.clone().all(|link| link.allows_broadcast()) && fastest().is_none_or(|(_, has_room)| has_room)
+        let may_follow_fastest =
+            || links.clone().all(|link| link.allows_broadcast()) && fastest().is_none_or(|(_, has_room)| has_room);
+        self.links.active().all(|(_, link)| link.can_broadcast()) || may_follow_fastest()
     }
 
     fn poll_broadcasts(&mut self, cx: &mut Context<'_>) -> bool {

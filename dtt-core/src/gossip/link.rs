@@ -146,7 +146,8 @@ impl Link {
 
     fn enqueue(&mut self, message: Bytes, is_forwarded: bool) {
         self.queued += message.len();
-        self.has_overflowed = self.has_overflowed && !self.queue.is_empty() || self.queued >= MAX_FORWARDED_BYTES;
+        let is_still_draining = self.has_overflowed && !self.queue.is_empty();
+        self.has_overflowed = is_still_draining || self.queued >= MAX_FORWARDED_BYTES;
         self.queue.push_back((message, is_forwarded));
         self.is_last = false;
         self.blocked_since.get_or_insert_with(Instant::now);
@@ -217,9 +218,8 @@ impl Link {
 
     /// Whether the peer gets no messages to the swarm, and has to fetch them.
     pub(super) fn skips(&self) -> bool {
-        self.lags()
-            || self.flow == Flow::Fetching
-            || self.flow == Flow::Buffered && self.has_overflowed && self.is_unsent()
+        let is_buffer_overrun = self.flow == Flow::Buffered && self.has_overflowed && self.is_unsent();
+        self.lags() || self.flow == Flow::Fetching || is_buffer_overrun
     }
 
     /// Bytes that wait to be sent.
@@ -243,7 +243,8 @@ impl Link {
 
     /// Whether the slowest neighbor's queue allows a broadcast. Messages to neighbors cannot be fetched, so they fill even one that skips.
     pub(super) fn allows_broadcast(&self) -> bool {
-        self.can_broadcast() || self.flow != Flow::Blocking && self.queued < 2 * MAX_FORWARDED_BYTES
+        let may_queue_more = self.flow != Flow::Blocking && self.queued < 2 * MAX_FORWARDED_BYTES;
+        self.can_broadcast() || may_queue_more
     }
 
     pub(super) fn can_forward(&self) -> bool {
@@ -276,7 +277,8 @@ impl Link {
 
     /// Whether something was sent to the peer that it may still answer.
     pub(super) fn has_begun(&self) -> bool {
-        matches!(self.state, SendState::Open(_)) || self.queued > 0 && matches!(self.state, SendState::Opening(_))
+        let is_opening_to_send = self.queued > 0 && matches!(self.state, SendState::Opening(_));
+        matches!(self.state, SendState::Open(_)) || is_opening_to_send
     }
 
     /// Whether nothing is in progress in either direction.

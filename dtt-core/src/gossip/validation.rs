@@ -102,8 +102,8 @@ impl Batch {
                 matches!(&other.message, Message::Tree(other) if other.swarm_id() == inner.swarm_id())
                     && candidate.as_ref().is_some_and(|it| it.envelope == envelope)
             };
-            is_duplicate =
-                tree.has_seen(inner) || gossip.scope != Scope::Neighbors && self.messages.iter().any(is_copy);
+            let has_queued_copy = || gossip.scope != Scope::Neighbors && self.messages.iter().any(is_copy);
+            is_duplicate = tree.has_seen(inner) || has_queued_copy();
 
             let scope = frame::delivery_scope(gossip.scope);
             let payload = content.slice(envelope.len()..);

@@ -76,9 +76,13 @@ async fn bind(config: &NodeConfig, access: &RelayAccess) -> Result<Endpoint> {
     endpoint.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
 }
 
+/// Probes the routers, the relays, the port mapping and the DHT, and turns the results into checks.
 async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) -> Vec<Check> {
     let dht = config.topics().dht_config();
     let routers = dht.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
+
+    // A firewall may treat ports differently, so the lookup uses the port that a node would use. If that port cannot be
+    // bound, for example because a node is running, any other port still shows whether the DHT answers.
     let node_port = client_port(dht);
     let address = dht.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED);
     let bind_error = UdpSocket::bind((address, node_port)).await.err();
@@ -86,7 +90,10 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
     let client =
         DhtConfig::builder().bootstrap(Some(routers.clone())).bind_address(dht.bind_address()).port(Some(tried_port));
     let client = Dht::new(&client.request_timeout(dht.request_timeout()).build());
+    // The lookup only has to make DHT nodes answer, so a random key will do and the result is ignored.
     let anywhere = ed25519_dalek::SigningKey::from_bytes(&random::any()).verifying_key();
+
+    // This endpoint has no relay, so an address that is not the machine's own must come from a port mapping.
     let maps = config.port_mapping() && cfg!(feature = "port-mapping");
     let by_upnp = endpoint
         .watch_addr()
@@ -94,6 +101,8 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
         .filter_map(|own| ready(own.ip_addrs().copied().find(|address| !address_ranking::is_own(address.ip()))));
     let port = ipv4_port(&platform::bound_sockets(&endpoint)).filter(|_| maps);
     let mut mapped = stream::select(by_upnp, stream::iter(port.map(follow)).flatten().filter_map(ready));
+
+    // On a blocked network, each probe waits for its timeout. The probes run together so that the waits do not add up.
     let (answers, relays, mapped, _) = tokio::join!(
         join_all(routers.iter().map(|router| ask_router(router))),
         join_all(access.list.map().relays::<Vec<_>>().into_iter().map(|it| relay(access, &endpoint, it))),

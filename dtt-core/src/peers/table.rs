@@ -56,8 +56,10 @@ impl Table {
     pub(crate) fn entry(&mut self, peer: EndpointId) -> &mut Entry {
         if !self.0.contains_key(&peer) {
             let has_capacity = self.0.len() < MAX_PEERS;
-            self.0
-                .retain(|_, entry| entry.is_in_use() || has_capacity && entry.backoff.is_some_and(|it| !it.is_stale()));
+            self.0.retain(|_, entry| {
+                let keeps_backoff = || has_capacity && entry.backoff.is_some_and(|it| !it.is_stale());
+                entry.is_in_use() || keeps_backoff()
+            });
         }
         self.0.entry(peer).or_default()
     }

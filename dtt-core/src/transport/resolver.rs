@@ -99,7 +99,8 @@ impl SystemResolver {
     fn refresh(&self, host: String, name: &watch::Sender<Name>) {
         let is_due = name.send_if_modified(|name| {
             let is_recent = name.asked_at.is_some_and(|at| at.elapsed() < timers::NAME_TTL);
-            if name.is_pending || is_recent && matches!(name.answer, Some(Ok(_))) {
+            let has_fresh_answer = is_recent && matches!(name.answer, Some(Ok(_)));
+            if name.is_pending || has_fresh_answer {
                 return false;
             }
             name.is_pending = true;

@@ -82,8 +82,11 @@ impl Tracked {
             let named_before = stored.manifests();
             for manifest in view.manifests.iter().filter(|it| named.contains(&it.id)) {
                 let id = manifest.id;
-                if self.manifests.contains(&id) || named_before.contains(&id) && self.read_manifest(id).await.is_some()
-                {
+                if self.manifests.contains(&id) {
+                    continue;
+                }
+                let is_still_stored = named_before.contains(&id) && self.read_manifest(id).await.is_some();
+                if is_still_stored {
                     continue;
                 }
                 self.place.clone().save_manifest(id, Some(manifest.bytes.clone())).await?;

@@ -219,7 +219,8 @@ impl<M> History<M> {
         let has_few = self.replayed.len() < self.last as usize;
         // What was said just before is not worth a wait for another answer. Otherwise, the neighbor may have come a moment ago, too.
         // How old its messages are does not show that.
-        self.is_asked_for() && (has_none || self.until.is_some() && (has_few || !self.age.is_zero()))
+        let wants_more = self.until.is_some() && (has_few || !self.age.is_zero());
+        self.is_asked_for() && (has_none || wants_more)
     }
 
     /// The neighbors that were asked.

@@ -156,7 +156,8 @@ impl<M> Talk<M> {
     /// are too many.
     pub fn replay(&mut self, heard: Heard, message: Option<M>) -> bool {
         // A program that starts again wants what it said itself only if it asks for the history.
-        let is_own = heard.voice.author == self.own.author && !self.history.is_asked_for() || self.is_own(&heard.voice);
+        let is_unwanted_own = heard.voice.author == self.own.author && !self.history.is_asked_for();
+        let is_own = is_unwanted_own || self.is_own(&heard.voice);
         if is_own || heard.number == u64::MAX {
             return false;
         }
@@ -288,9 +289,12 @@ impl<M> Talk<M> {
         let is_new_session = self.authors.peek(&voice).is_none();
         let new_stream = is_new_session.then(|| self.new_stream(now, &heard, first));
         // What was sent while this node was joining is not for it. Only the author's answer shows that without a wall clock.
-        let is_owed = heard.logged && self.answers_start_query(&voice, from)
-            || self.authors.peek(&voice).is_none_or(|stream| !stream.begins_at_join)
-                && !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
+        let answers_start = heard.logged && self.answers_start_query(&voice, from);
+        let was_sent_after_join = || {
+            self.authors.peek(&voice).is_none_or(|stream| !stream.begins_at_join)
+                && !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)))
+        };
+        let is_owed = answers_start || was_sent_after_join();
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
 
         if !heard.logged {

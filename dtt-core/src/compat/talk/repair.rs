@@ -208,8 +208,8 @@ impl Repair {
         for (start, hole) in &mut stream.holes {
             // If the process was stopped, or the machine slept, answers still wait to be read.
             hole.since = (hole.since + late).min(now.max(hole.since));
-            let has_asked =
-                hole.asked > 0 || self.wait <= timers::REORDER_WAIT || self.neighbors.is_empty() && far.is_empty();
+            let has_nobody_to_ask = self.neighbors.is_empty() && far.is_empty();
+            let has_asked = hole.asked > 0 || self.wait <= timers::REORDER_WAIT || has_nobody_to_ask;
             // On a slow way, the answer may take longer than the time for all of it.
             let is_open = |(peer, at): (PeerId, Duration)| {
                 self.asked.get(&peer) == Some(&at) && now < at + timers::GAP_ANSWER_TIMEOUT

@@ -459,7 +459,8 @@ impl Checker {
             assert!(self.live_accounts_for(at, message), "{at} never hears of {message:?}, {published:?}");
         }
         let Some(disk) = self.disk(at) else { return };
-        if is_known && disk.started.is_some_and(|started| published.at > started) || has_later(&disk.reader) {
+        let is_owed_to_log = is_known && disk.started.is_some_and(|started| published.at > started);
+        if is_owed_to_log || has_later(&disk.reader) {
             assert!(disk.reader.accounts_for(message), "the log of {at} never hears of {message:?}, {published:?}");
         }
         let profile = self.nodes[at].profile;

@@ -383,7 +383,8 @@ impl Backlog {
     /// How soon [`Backlog::run`] is due.
     pub(super) fn interval(&self) -> Option<Millis> {
         let may_change = |it: &Neighbor| it.retained == Retained::All && it.flow != Flow::Buffered;
-        let is_busy = self.bytes > slack() && !self.busy.is_empty() || self.neighbors.values().any(may_change);
+        let has_excess = self.bytes > slack() && !self.busy.is_empty();
+        let is_busy = has_excess || self.neighbors.values().any(may_change);
         (is_busy || self.bytes > 0).then(|| ms(if is_busy { timers::TICK } else { timers::BACKLOG_TIMEOUT }))
     }
 

@@ -126,8 +126,9 @@ impl CatchUp {
             return false;
         }
 
-        let is_keeper = link.is_keeper() && link.state() != LinkState::Unreachable
-            || self.needs_listed_keepers(sources) && self.is_worth_waiting_for(sources, peer);
+        let is_reachable_keeper = link.is_keeper() && link.state() != LinkState::Unreachable;
+        let is_awaited_keeper = || self.needs_listed_keepers(sources) && self.is_worth_waiting_for(sources, peer);
+        let is_keeper = is_reachable_keeper || is_awaited_keeper();
         (is_keeper || self.counts_on(link))
             && (link.is_neighbor() || !sources.is_paused)
             && !self.has_answer(link)
@@ -136,8 +137,9 @@ impl CatchUp {
 
     /// Whether a listed keeper may answer. Another member's failed dial suffices to give it up only if some keeper has answered.
     fn is_worth_waiting_for(&self, sources: &Sources<'_>, peer: &PeerId) -> bool {
-        sources.directory.unsuspected().any(|keeper| keeper == *peer)
-            || !self.has_keeper(sources.links) && sources.directory.may_answer_own_dial(sources.now, peer)
+        let may_be_first_keeper =
+            || !self.has_keeper(sources.links) && sources.directory.may_answer_own_dial(sources.now, peer);
+        sources.directory.unsuspected().any(|keeper| keeper == *peer) || may_be_first_keeper()
     }
 
     /// Whether a known or named keeper has not answered, or a member of the ticket that may be a full member.
@@ -187,7 +189,8 @@ impl CatchUp {
     pub(super) fn may_lack_old_values(&self, sources: &Sources<'_>) -> bool {
         let has_whole_table =
             sources.links.any_remote(|link| self.has_answer(link) && link.table() == TableKind::Whole);
-        self.has_unreached_contact(sources) || !has_whole_table && !sources.is_keeper
+        let lacks_whole_table = !has_whole_table && !sources.is_keeper;
+        self.has_unreached_contact(sources) || lacks_whole_table
     }
 
     /// Whether only leaves are linked, and all of them have answered.
@@ -237,7 +240,8 @@ impl CatchUp {
                 matches!(self.scope, Scope::Values(Purpose::Read | Purpose::ProveAbsence | Purpose::Replay))
                     && self.is_partial(links);
             let needs_named_keeper = self.scope != Scope::Values(Purpose::Write);
-            if waits_for_keeper || needs_named_keeper && !links.has_required_answer(self.subject(), self.since) {
+            let lacks_named_answer = || needs_named_keeper && !links.has_required_answer(self.subject(), self.since);
+            if waits_for_keeper || lacks_named_answer() {
                 return false;
             }
         }

@@ -248,7 +248,8 @@ impl Evidence<'_> {
     }
 
     pub(super) fn may_find_keeper(&self) -> bool {
-        self.is_searching || !self.is_offline() && self.links.any_active(Link::may_be_keeper)
+        let has_possible_keeper = || !self.is_offline() && self.links.any_active(Link::may_be_keeper);
+        self.is_searching || has_possible_keeper()
     }
 
     /// How many neighbors are keepers that have declined none of the numbers.
@@ -287,7 +288,8 @@ impl Evidence<'_> {
         // A member that refuses unsigned messages never sends a Have for their session.
         let may_refuse = !id.signed && link.ack(id).is_none();
         // A keeper also takes what it has given up, as long as somebody can send it.
-        if link.is_keeper() && (may_be_in_transit || !may_refuse && !open.within(&logged).is_empty()) {
+        let may_still_fetch = || !may_refuse && !open.within(&logged).is_empty();
+        if link.is_keeper() && (may_be_in_transit || may_still_fetch()) {
             return true;
         }
         let unsettled = open.without(&Ranges::of(0, ack.settled));
@@ -330,7 +332,8 @@ impl Facts for Messages<'_> {
     fn counts_earlier_store(&self) -> bool {
         !self.evidence.links.any_active(|link| {
             let is_dialed = link.is_connecting() && (link.is_neighbor() || !self.evidence.is_paused);
-            is_dialed || link.is_connected() && link.is_keeper()
+            let is_connected_keeper = link.is_connected() && link.is_keeper();
+            is_dialed || is_connected_keeper
         })
     }
 

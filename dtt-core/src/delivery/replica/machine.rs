@@ -440,7 +440,9 @@ impl Replica {
         self.tell_caught_up();
 
         // The next run sees whether the disk has recovered, or whether a silent peer is still waited for.
-        let is_waiting = is_blocked && !self.is_paused || !self.confirms.is_empty() || !self.syncs.is_empty();
+        let waits_for_disk = is_blocked && !self.is_paused;
+        let has_open_calls = !self.confirms.is_empty() || !self.syncs.is_empty();
+        let is_waiting = waits_for_disk || has_open_calls;
         if is_waiting {
             self.run_by(now + ms(timers::FAR_WAIT));
         }

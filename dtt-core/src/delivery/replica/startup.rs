@@ -88,7 +88,8 @@ impl Startup {
 
     /// Whether the peers that have reconciled may hold only a part of the history.
     pub(super) fn is_short(&self, index: &Index, links: &Links) -> bool {
-        let is_enough = self.lacking == 0 || index.phase == Phase::Joining && self.is_offered;
+        let is_offered_at_join = index.phase == Phase::Joining && self.is_offered;
+        let is_enough = self.lacking == 0 || is_offered_at_join;
         let may_lack = !is_enough || !index.config.history_age().is_zero();
         index.window.history == History::Collecting && may_lack && links.any_remote(Link::is_reconciled)
     }
@@ -108,7 +109,8 @@ impl Startup {
     fn newest_offered(&self, index: &Index, links: &Links) -> BTreeMap<SessionId, Ranges> {
         index.newest(self.lacking, |id, session| {
             // A session that the index has dropped may have been delivered already.
-            if session.positions.has_emitted() && index.window.history == History::Ended || index.may_have_dropped(id) {
+            let is_past_history = session.positions.has_emitted() && index.window.history == History::Ended;
+            if is_past_history || index.may_have_dropped(id) {
                 return Ranges::default();
             }
             let mut held = index.store.durable(id).with(&session.arrived(|_| true));
@@ -140,5 +142,6 @@ fn knows_history(now: Millis, since: Millis, index: &Index, links: &Links, is_sh
     // A peer that is sending its Haves over a slow link is worth a longer wait than one that has not responded.
     let is_sending = |link: &Link| link.state() == LinkState::Reconciling && !link.fetch.is_overloaded();
     let limit = if links.any_remote(is_sending) { timers::RECONCILE_TIMEOUT } else { timers::HISTORY_WAIT };
-    met <= now && !is_short || has_heard_all || now >= since + ms(limit)
+    let has_met_enough = met <= now && !is_short;
+    has_met_enough || has_heard_all || now >= since + ms(limit)
 }

@@ -30,7 +30,8 @@ impl Id {
     pub fn fits(&self, ip: IpAddr) -> bool {
         let [a, b, c, ..] = self.0;
         let prefix = || prefix(ip, self.0[19]);
-        is_local(ip) || prefix()[..2] == [a, b] && (prefix()[2] ^ c) & 0xf8 == 0
+        let has_prefix = || prefix()[..2] == [a, b] && (prefix()[2] ^ c) & 0xf8 == 0;
+        is_local(ip) || has_prefix()
     }
 
     /// The distance to another id, in Kademlia's sense.

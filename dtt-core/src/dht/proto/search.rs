@@ -156,7 +156,10 @@ impl Search {
     pub(super) fn add_storer(&mut self, storer: StoringNode, is_suspected: bool) {
         let address = storer.address;
         // One candidate per IP address, since an attacker has many ports.
-        let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
+        let is_same = |other: &SocketAddr| {
+            let shares_public_ip = other.ip() == address.ip() && !is_local(address.ip());
+            *other == address || shares_public_ip
+        };
         if !self.candidates.iter().any(|candidate| is_same(&candidate.storer.address)) {
             self.insert(storer, State::NotQueried, is_suspected, false);
         }
@@ -246,8 +249,9 @@ impl Search {
             }
 
             let is_suspect = candidate.is_suspect(self.plausible);
+            let is_excess_suspect = is_suspect && crowd_asked >= MAX_SUSPECTS_QUERIED;
             match candidate.state {
-                State::NotQueried if has_enough || is_suspect && crowd_asked >= MAX_SUSPECTS_QUERIED => continue,
+                State::NotQueried if has_enough || is_excess_suspect => continue,
                 State::NotQueried => return Next::Ask(candidate.storer.address, Method::Get),
                 State::Asked => waits = true,
                 State::Answered => {}
@@ -421,8 +425,8 @@ impl Candidate {
     /// Whether it has responded, or is a cached storing node that is only late. Otherwise each search would lose the
     /// slowest ones.
     fn may_keep(&self) -> bool {
-        self.state == State::Answered
-            || self.state == State::Late && self.storer.token.is_some() && !self.rank.is_suspected
+        let is_late_but_usable = self.state == State::Late && self.storer.token.is_some() && !self.rank.is_suspected;
+        self.state == State::Answered || is_late_but_usable
     }
 
     /// Whether it seems to be one of the nearest nodes. Whoever gives an item is one, unless it may have chosen its id for that.

@@ -301,10 +301,8 @@ impl Table {
     /// The failures so far may have been this node's own.
     pub(crate) fn reset_backoff(&mut self) {
         for entry in self.entries.values_mut() {
-            if entry.is_in_ticket
-                || entry.kind == PeerKind::Keeper
-                || !entry.has_closed() && entry.kind != PeerKind::Leaf
-            {
+            let may_be_full_member = !entry.has_closed() && entry.kind != PeerKind::Leaf;
+            if entry.is_in_ticket || entry.kind == PeerKind::Keeper || may_be_full_member {
                 entry.retry = None;
             }
         }
@@ -394,7 +392,8 @@ impl Table {
 
         let mut contacts = Vec::new();
         for (id, entry) in &self.entries {
-            if entry.is_in_ticket || entry.kind == PeerKind::Keeper && !is_retired(entry) {
+            let is_current_keeper = || entry.kind == PeerKind::Keeper && !is_retired(entry);
+            if entry.is_in_ticket || is_current_keeper() {
                 contacts.push(Contact {
                     id: *id.as_bytes(),
                     kind: entry.kind,

@@ -75,7 +75,9 @@ impl Core {
     /// Whether a record has this swarm's epoch, or a lower one and is not clearly younger than that. A higher one would have arrived here.
     pub(super) fn is_of_this_swarm(&self, record: &SeenRecord, now: Now) -> bool {
         self.epoch.zip(record.hashes.iter().find_map(Epoch::from_hash)).is_some_and(|((own, since), theirs)| {
-            theirs == own || theirs < own && self.times.made_at(record, now) <= since + timers::STORE_AHEAD
+            let is_from_earlier_epoch =
+                || theirs < own && self.times.made_at(record, now) <= since + timers::STORE_AHEAD;
+            theirs == own || is_from_earlier_epoch()
         })
     }
 

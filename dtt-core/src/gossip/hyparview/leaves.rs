@@ -118,8 +118,8 @@ impl<P: PeerIdentity> Overlay<P> {
     /// Whether a neighbor may depend on this leaf for messages. Members of earlier releases take it for an ordinary neighbor.
     pub(crate) fn must_forward(&self) -> bool {
         let reads = |it: &Attached| matches!(it.role, Role::ReadingLeaf | Role::EarlierLeaf);
-        self.is_leaf()
-            && (!self.swarm.neighbors.is_empty() || self.attached.len() >= 2 && self.attached.values().any(reads))
+        let connects_leaves = || self.attached.len() >= 2 && self.attached.values().any(reads);
+        self.is_leaf() && (!self.swarm.neighbors.is_empty() || connects_leaves())
     }
 
     /// A leaf states its new role by joining its neighbors again.
@@ -182,9 +182,12 @@ impl<P: PeerIdentity> Overlay<P> {
         let is_outside = self.role.is_some() && !self.swarm.is_neighbor(&from);
         let has_room = self.attached.len() < probe::limit("leaves", MAX_LEAVES) || self.attached.contains_key(&from);
 
+        // HyParView would put the sender into the active view and evict a neighbor, so messages that link a leaf are
+        // handled here. For each kind of message, the special case must come before the general one.
         match (SwarmMessage::decode(&message).filter(|_| is_outside), theirs) {
             // The full member becomes this leaf's host.
             (Some(SwarmMessage::Join { .. }), _) if self.is_leaf() && theirs.is_full_member() => self.send_join(from),
+            // A leaf of an earlier release is not refused. Without room, the last arm treats its join as an ordinary one.
             (Some(SwarmMessage::Join { data }), Role::EarlierLeaf) if has_room => self.admit(from, theirs, data),
             (Some(SwarmMessage::Join { data }), Role::Leaf | Role::ReadingLeaf) => {
                 if has_room && self.takes_leaves() {
@@ -193,9 +196,11 @@ impl<P: PeerIdentity> Overlay<P> {
                     self.refuse(from);
                 }
             }
+            // A full member has accepted this leaf. The limit on leaves does not apply to a host.
             (Some(SwarmMessage::Neighbor { data, .. }), _) if self.is_leaf() && theirs.is_full_member() => {
                 self.add_host(from, theirs, data)
             }
+            // Another leaf has accepted, but this leaf may have found a full member since it asked.
             (Some(SwarmMessage::Neighbor { data, .. }), _) if self.is_leaf() => {
                 if has_room && self.takes_leaves() {
                     self.attach(from, theirs, data);
@@ -203,7 +208,9 @@ impl<P: PeerIdentity> Overlay<P> {
                     self.refuse(from);
                 }
             }
+            // HyParView has no message for a refusal, so a shuffle reply serves as one and names other peers to try.
             (Some(SwarmMessage::ShuffleReply { peers }), _) if self.is_leaf() => self.take_refusal(from, theirs, peers),
+            // Only a full member gets here. From one of its leaves, the same message is an offer to leave.
             (Some(SwarmMessage::ShuffleReply { .. }), Role::Leaf | Role::ReadingLeaf)
                 if self.attached.contains_key(&from) =>
             {
@@ -215,7 +222,8 @@ impl<P: PeerIdentity> Overlay<P> {
     }
 
     fn takes_leaves(&self) -> bool {
-        !self.is_leaf() || self.hosts().next().is_none() && self.full_member.is_none()
+        let knows_no_full_member = || self.hosts().next().is_none() && self.full_member.is_none();
+        !self.is_leaf() || knows_no_full_member()
     }
 
     fn hosts(&self) -> impl Iterator<Item = PeerInfo<P>> {

@@ -76,7 +76,8 @@ impl Members {
         for (id, session, number) in self.records.values().flat_map(|entry| entry.record.lost.iter().flatten()) {
             let claim = (*session, *number);
             let is_known = self.records.get(id).is_some_and(|it| claim <= (it.record.session, it.record.number));
-            if is_known || *id == self.own.member && *session <= MAX_CLAIMED_SESSION {
+            let is_plausible_own = *id == self.own.member && *session <= MAX_CLAIMED_SESSION;
+            if is_known || is_plausible_own {
                 let last = all.entry(*id).or_default();
                 *last = claim.max(*last);
             }
@@ -136,10 +137,11 @@ impl Members {
         let mut outdated = current.neighbors.iter().filter(|id| !self.own.neighbors.contains(id)).peekable();
         let is_outdated = outdated.peek().is_some();
         let mut new = self.own.neighbors.iter().filter(|id| !current.neighbors.contains(id));
+        let has_lost_all_neighbors = is_outdated && self.own.neighbors.is_empty();
         let matters = current.lost != self.own.lost
             || !self.own_further_neighbors().eq(self.published_further.iter().copied())
             || is_lost(lost, &self.own)
-            || is_outdated && self.own.neighbors.is_empty()
+            || has_lost_all_neighbors
             || outdated.any(is_gone)
             || new.any(|id| reached.unnamed.contains(id) && (self.records.contains_key(id) || has_no_record(id)));
 

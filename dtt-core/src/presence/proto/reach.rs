@@ -36,10 +36,10 @@ pub(super) fn reached(
             if id == *own || reached.members.contains(&id) {
                 continue;
             }
+            let is_own_neighbor = is_neighbor && from == *own;
+            let confirms_link = |record: &PresenceRecord| names(record, &from) && !is_lost(record);
             match records.get(&id) {
-                Some(record)
-                    if !record.left && (is_neighbor && from == *own || names(record, &from) && !is_lost(record)) =>
-                {
+                Some(record) if !record.left && (is_own_neighbor || confirms_link(record)) => {
                     reached.members.insert(id);
                     let all = record.neighbors.iter().chain(further.get(&id).into_iter().flatten());
                     next.extend(all.map(|neighbor| (id, *neighbor)));

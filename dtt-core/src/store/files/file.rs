@@ -128,10 +128,11 @@ impl Shared {
     fn is(&self, identity: Option<Identity>) -> bool {
         let slot = self.slot.try_read();
         let is_same = *self.identity.lock().unpoisoned() == identity;
+        let is_now_at_path = || identity.is_some() && disk::identity(&self.path).is_ok_and(|it| it == identity);
         match slot {
             Ok(slot) => is_same && !matches!(*slot, Slot::Replaced),
             // A rebuild may just have put its new file in place.
-            Err(_) => is_same || identity.is_some() && disk::identity(&self.path).is_ok_and(|it| it == identity),
+            Err(_) => is_same || is_now_at_path(),
         }
     }
 

@@ -85,7 +85,8 @@ impl Integrity {
         };
 
         // A topic authenticates each entry, and knows which ones it must find. So one wrong bit in a message needs no rebuild.
-        is_intact || table == Table::Entries && is_leaf_of_entries(bytes)
+        let is_checked_by_topic = || table == Table::Entries && is_leaf_of_entries(bytes);
+        is_intact || is_checked_by_topic()
     }
 
     /// An intact branch tells the checksums of its children.

@@ -283,7 +283,8 @@ impl<'a> Original<'a> {
         self.commit.pages(self.tree(table), |page| {
             // A damaged key may equal an intact one.
             let on_conflict = if page.is_intact { OnConflict::Replace } else { OnConflict::Skip };
-            let is_current = page.is_intact || table == SESSIONS.name() && has_unequal_copies(&page.rows);
+            let is_damaged_in_place = || table == SESSIONS.name() && has_unequal_copies(&page.rows);
+            let is_current = page.is_intact || is_damaged_in_place();
             for (key, value) in page.rows.into_iter().filter(|(key, _)| schema::fits(table, key)) {
                 if is_current || schema::is_safe_if_outdated(table, key) {
                     copier.insert(table, key, value, on_conflict)?;

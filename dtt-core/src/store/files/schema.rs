@@ -305,8 +305,9 @@ pub(crate) fn fits(table: &str, key: &[u8]) -> bool {
 
 /// Whether a row is about this very file, so that a backup must not have it.
 pub(crate) fn describes_side_files(table: &str, key: &[u8]) -> bool {
-    [METADATA.name(), COPIES.name()].contains(&table) && FILE_ROWS.contains(&key)
-        || table == RECORDS.name() && key.first() == Some(&(Kind::Journal as u8))
+    let is_file_row = [METADATA.name(), COPIES.name()].contains(&table) && FILE_ROWS.contains(&key);
+    let is_journal_record = table == RECORDS.name() && key.first() == Some(&(Kind::Journal as u8));
+    is_file_row || is_journal_record
 }
 
 /// The numbers of all topics.

@@ -475,7 +475,10 @@ impl Log {
         let mut status = self.status();
         let last_value = self.lock().values.serial;
         let is_written = |it: &Status| it.on_disk >= last && it.values_on_disk >= last_value;
-        let is_over = |it: &Status| is_written(it) || it.is_closed || it.commits > commits && it.failure.is_some();
+        let is_over = |it: &Status| {
+            let has_failed_since = it.commits > commits && it.failure.is_some();
+            is_written(it) || it.is_closed || has_failed_since
+        };
         let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
         match &status.failure {
             Some(failure) if failure.is_final() => Err(self.error(failure)),

@@ -165,7 +165,8 @@ impl<'a> Scan<'a> {
             return Ok(ControlFlow::Continue(()));
         }
         let is_expired = position <= self.expired;
-        if !is_expired && self.chosen.excess == 0 || self.chosen.entries.len() == MAX_REMOVED {
+        let is_within_limits = !is_expired && self.chosen.excess == 0;
+        if is_within_limits || self.chosen.entries.len() == MAX_REMOVED {
             self.first_kept.get_or_insert(position);
             return Ok(ControlFlow::Break(()));
         }

@@ -120,9 +120,12 @@ impl Writer {
             false
         });
 
+        // A suspension releases the file, so it waits until no call uses the log.
         let Status { suspends, calls, .. } = *log.status.borrow();
         let suspends = suspends && calls == 0;
         let ending = log.lock().ending;
+        // Another process may be using a released file, so it is reopened only to resume, to save unwritten data
+        // before closing, or to delete the log. A replaced file is no longer this log's, and is never reopened.
         let needs_file = match ending {
             _ if log.lock().is_replaced => false,
             None => !suspends,
@@ -136,11 +139,13 @@ impl Writer {
         } else if needs_file {
             Recovery { log }.reopen().and_then(|()| log.with_repair(write))
         } else {
+            // Nothing was attempted, so an earlier failure still holds.
             log.status.borrow().failure.clone().map_or(Ok(()), Err)
         };
         let is_replaced = written.as_ref().is_err_and(StoreError::is_final);
         self.handle_outcome(&written, is_replaced);
 
+        // The file is released before the status changes, since a caller that sees the new status may open the file.
         if ending.is_some() || suspends || is_replaced {
             self.release();
         }
@@ -179,9 +184,10 @@ impl Writer {
         let has_refused_write = log.status.borrow().has_refused_write;
         let was_working = was.is_none() && !has_refused_write;
         let is_newly_unrepaired = matches!(written, Err(StoreError::Unrepaired(_))) && !log.is_unrepaired();
+        let is_newly_replaced = |problem: &StoreError| is_replaced && was.as_ref() != Some(problem);
 
         match written {
-            Err(problem) if was_working || is_newly_unrepaired || is_replaced && was.as_ref() != Some(problem) => {
+            Err(problem) if was_working || is_newly_unrepaired || is_newly_replaced(problem) => {
                 tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
             }
             Ok(()) if has_refused_write && !log.journal.lock().unpoisoned().takes_writes() => {}

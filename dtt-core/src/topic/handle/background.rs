@@ -41,6 +41,8 @@ impl Topic {
 
     /// Whether the topic's task has paused and knows that all neighbors are gone, or has ended.
     pub(crate) fn is_at_rest(&self) -> bool {
-        self.has_ended() || self.inner.parts.membership.is_paused() && !self.inner.parts.membership.has_neighbors()
+        let is_paused_alone =
+            || self.inner.parts.membership.is_paused() && !self.inner.parts.membership.has_neighbors();
+        self.has_ended() || is_paused_alone()
     }
 }

@@ -128,7 +128,8 @@ impl Swarm {
             let is_neighbor = neighbors.contains(&other.id);
             let is_listed = other.role == Role::Keeper;
             let is_needed = is_listed && demand.awaits_keepers;
-            if is_neighbor || is_needed || is_listed && demand.follows_keepers || demand.writers.contains(&other.id) {
+            let is_followed = is_listed && demand.follows_keepers;
+            if is_neighbor || is_needed || is_followed || demand.writers.contains(&other.id) {
                 let generation = generations.get(&other.id).copied().unwrap_or(0);
                 view.links.push(OpenLink {
                     peer: other.id,

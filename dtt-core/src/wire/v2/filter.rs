@@ -50,7 +50,8 @@ impl Filter {
         check_text("filter", text)?;
         let mut levels = text.split('/').peekable();
         while let Some(level) = levels.next() {
-            let is_wildcard = level == "+" || level == "#" && levels.peek().is_none();
+            let is_final_hash = level == "#" && levels.peek().is_none();
+            let is_wildcard = level == "+" || is_final_hash;
             if !is_wildcard && level.contains(['+', '#']) {
                 let rule = "+ and # must each be a whole level, and # the last one";
                 return Err(Error::argument("filter", format!("{text:?} is given, but {rule}")));

@@ -90,7 +90,8 @@ pub enum AckMode {
 
 impl AckMode {
     pub fn is_prompt_for(self, is_keeper: bool) -> bool {
-        self == Self::Prompt || self == Self::PromptIfKeeper && is_keeper
+        let applies_to_keeper = self == Self::PromptIfKeeper && is_keeper;
+        self == Self::Prompt || applies_to_keeper
     }
 }
 

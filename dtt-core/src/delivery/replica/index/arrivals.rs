@@ -82,7 +82,8 @@ impl Index {
         let is_in_log = self.fills_log() && !self.store.takes(&id, number);
         let session = self.sessions.entry(id).or_default();
         let is_newest = number >= session.positions.proven();
-        if is_in_log || !is_newest && session.positions.has_emitted() {
+        let is_outdated = !is_newest && session.positions.has_emitted();
+        if is_in_log || is_outdated {
             return;
         }
         if is_newest
@@ -136,7 +137,8 @@ impl Index {
         }
         // While the node is joining, the floor may still fall below this number.
         let floor_may_fall = self.phase == Phase::Joining && !self.fills_log();
-        number >= session.positions.next() || self.fills_log() && self.store.takes(id, number) || floor_may_fall
+        let is_wanted_by_log = || self.fills_log() && self.store.takes(id, number);
+        number >= session.positions.next() || is_wanted_by_log() || floor_may_fall
     }
 
     fn accept(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8], slot: Slot) {

@@ -116,7 +116,8 @@ impl Index {
             let next = session.positions.next();
             let Some((&number, (_, slot))) = session.waiting.range_mut(from..).next() else { return };
             let is_early = number > next;
-            if number >= end || is_early && self.config.in_order() {
+            let must_wait_for_order = is_early && self.config.in_order();
+            if number >= end || must_wait_for_order {
                 return;
             }
 

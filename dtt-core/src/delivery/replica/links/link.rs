@@ -290,7 +290,8 @@ impl Link {
         offer.failed = offer.failed.with(numbers);
         // Memory does not get back what it has dropped, but a disk or a rate limit recovers.
         let may_be_logged = !numbers.without(&offer.unlogged).is_empty();
-        if self.is_keeper() && may_be_logged || self.is_legacy() {
+        let may_be_on_disk = self.is_keeper() && may_be_logged;
+        if may_be_on_disk || self.is_legacy() {
             self.fetch.retry_at.get_or_insert(now + ms(timers::OFFER_BACKOFF.delay(self.fetch.retries)));
         }
     }

@@ -96,7 +96,10 @@ impl Links {
 
     /// Whether no member has reconciled that could acknowledge anything. A peer that is no neighbor may be a leaf.
     pub(super) fn is_isolated(&self) -> bool {
-        !self.any_active(|link| link.is_reconciled() && (link.is_keeper() || link.is_neighbor() && !link.is_leaf()))
+        !self.any_active(|link| {
+            let is_full_neighbor = link.is_neighbor() && !link.is_leaf();
+            link.is_reconciled() && (link.is_keeper() || is_full_neighbor)
+        })
     }
 
     /// Whether `delivery.keepers` names a keeper, or names none.

@@ -137,7 +137,8 @@ impl Replica {
         let sources = self.sources();
         let needs_keepers = self.catch_ups().any(|it| it.is_asking() && it.needs_listed_keepers(&sources));
 
-        if has_met && needs_keepers || self.demand.awaits_keepers {
+        let must_ask_keepers = has_met && needs_keepers;
+        if must_ask_keepers || self.demand.awaits_keepers {
             self.directory.link_to_all(self.now, &mut self.links);
         }
         if has_met
@@ -153,7 +154,8 @@ impl Replica {
                 self.links.need(self.now, peer);
             }
         }
-        if is_asking || has_met && (!self.syncs.is_empty() || self.demand.awaits_named_keepers) {
+        let call_needs_keepers = has_met && (!self.syncs.is_empty() || self.demand.awaits_named_keepers);
+        if is_asking || call_needs_keepers {
             for keeper in self.named_keepers_to_ask() {
                 self.links.need(self.now, keeper);
             }
@@ -214,7 +216,8 @@ impl Replica {
             self.links.any_active(|link| link.is_neighbor() && link.is_keeper() && link.is_connecting());
         let has_willing = is_meeting_keeper || evidence.willing_neighbors(id, numbers) >= stores;
         let is_slow = self.has_waited_in_vain(since);
-        !has_willing || is_slow || evidence.state(id, numbers, Quorum::Any) != State::Pending && stores == 1
+        let is_single_store_decided = || evidence.state(id, numbers, Quorum::Any) != State::Pending && stores == 1;
+        !has_willing || is_slow || is_single_store_decided()
     }
 
     /// How long gossip and the neighbors may take to get a message stored.
@@ -267,7 +270,9 @@ impl Replica {
             let unstored = self.evidence().unstored(id, numbers);
             // A named keeper may still get from another keeper what this node no longer holds.
             let is_stranded = self.evidence().state(id, numbers, Quorum::Named) == State::Stranded;
-            if is_stranded || !unstored.is_empty() && self.needs_distant_keepers(sync.since, id, &unstored, 1) {
+            let needs_distant_store =
+                || !unstored.is_empty() && self.needs_distant_keepers(sync.since, id, &unstored, 1);
+            if is_stranded || needs_distant_store() {
                 self.directory.link_to_all(self.now, &mut self.links);
             }
             match self.evidence().state(id, numbers, Quorum::Named) {

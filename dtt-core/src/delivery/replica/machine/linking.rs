@@ -96,7 +96,8 @@ impl Replica {
         let Some(link) = self.links.get(peer) else { return Reasons::default() };
         let is_listed = self.directory.get(peer).is_some();
         let mut reasons = link.stored_reasons();
-        if !is_listed || link.is_failing() && self.directory.has_left(peer) {
+        let is_gone = || link.is_failing() && self.directory.has_left(peer);
+        if !is_listed || is_gone() {
             reasons.remove(Reason::Visit);
         }
         if self.catch_ups().any(|catch_up| catch_up.counts_on(link)) {
@@ -106,7 +107,8 @@ impl Replica {
         if link.fetch.want.is_some() || has_backlog || offers_incomplete(link, &self.index) {
             reasons.insert(Reason::Fetch);
         }
-        if link.is_needed(self.now) || self.demand.writers.contains(peer) || self.demand.follows_keepers && is_listed {
+        let is_followed_keeper = self.demand.follows_keepers && is_listed;
+        if link.is_needed(self.now) || self.demand.writers.contains(peer) || is_followed_keeper {
             reasons.insert(Reason::Call);
         }
         if link.is_connecting() {

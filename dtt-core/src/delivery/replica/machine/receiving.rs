@@ -180,7 +180,8 @@ impl Replica {
 
         link.fetch.timeouts = if is_complete { 0 } else { link.fetch.timeouts + 1 };
         // An earlier release is asked blindly, so it is no fault if it has nothing.
-        let is_excused = is_complete && link.is_legacy() || end == WantEnd::Slow;
+        let was_asked_blindly = is_complete && link.is_legacy();
+        let is_excused = was_asked_blindly || end == WantEnd::Slow;
         if want.has_progress || end == WantEnd::Resumable {
             link.fetch.strikes = 0;
             if link.is_legacy() {

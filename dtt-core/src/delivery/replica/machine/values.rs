@@ -144,7 +144,8 @@ impl Replica {
         let before = (view.may_find_keeper, view.is_isolated, view.replayed);
         let evidence = self.evidence();
         let has_untried_keeper = self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
-        view.may_find_keeper = evidence.may_find_keeper() || has_untried_keeper && !evidence.is_offline();
+        let can_try_keeper = || has_untried_keeper && !evidence.is_offline();
+        view.may_find_keeper = evidence.may_find_keeper() || can_try_keeper();
         view.is_isolated = self.links.is_isolated();
         view.replayed = self.replayed();
         view.named_keepers.clone_from(&self.links.required);

@@ -186,7 +186,8 @@ impl Replica {
             self.watchers.skip_stored(&task.peer, have, &self.index);
         }
 
-        if id == self.index.own || !id.signed && !self.accepts_unsigned || !self.takes_messages() {
+        let is_refused_as_unsigned = !id.signed && !self.accepts_unsigned;
+        if id == self.index.own || is_refused_as_unsigned || !self.takes_messages() {
             return;
         }
 

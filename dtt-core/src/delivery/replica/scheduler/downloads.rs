@@ -113,7 +113,8 @@ impl Run<'_> {
         let now = self.now;
         let slot = self.index.sessions.get(&id).and_then(|session| session.waiting.get(&number));
         let Some(&(arrived, Slot::Incomplete)) = slot else { return Err(Stop::Postponed) };
-        if !self.index.takes_messages() || !progress.has_pieces && !self.index.has_room_for(&id, number) {
+        let lacks_room_to_start = || !progress.has_pieces && !self.index.has_room_for(&id, number);
+        if !self.index.takes_messages() || lacks_room_to_start() {
             return Err(Stop::Postponed);
         }
         let isolated_since = isolated_since.filter(|_| !download.has_author_left);
@@ -145,7 +146,8 @@ impl Run<'_> {
             let has_author_spoken = download.has_author_left
                 || id.author == self.index.own.author
                 || self.links.get(&id.author).is_some_and(Link::is_reconciled);
-            idle.max(session_idle) > limit || has_author_spoken && session_idle > ms(self.index.config.gap_wait())
+            let is_gap_wait_over = || has_author_spoken && session_idle > ms(self.index.config.gap_wait());
+            idle.max(session_idle) > limit || is_gap_wait_over()
         };
         if is_over {
             return Err(Stop::Failed);
@@ -159,7 +161,8 @@ impl Run<'_> {
 
     fn wait_without_holder(&self, download: &Download, progress: &Progress, is_isolated: bool) -> Duration {
         let is_fetched_nearby = self.links.active_remote().any(|(peer, link)| download.may_be_fetched_by(peer, link));
-        if is_isolated || is_fetched_nearby && progress.has_hashes {
+        let expects_pieces = is_fetched_nearby && progress.has_hashes;
+        if is_isolated || expects_pieces {
             timers::PIECE_TIMEOUT
         } else if is_fetched_nearby {
             timers::HASHES_TIMEOUT

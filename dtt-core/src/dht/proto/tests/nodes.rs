@@ -148,7 +148,8 @@ impl Nodes {
 
     fn answer(&mut self, node: usize, packet: &[u8], ip: IpAddr, now: Duration) -> Option<Vec<u8>> {
         let Node { is_dead, has_items, is_limited, .. } = self.nodes[node];
-        if is_dead || is_limited && (self.is_blocked(node, ip, now) || !self.has_quota(node, now)) {
+        let mut is_throttled = || is_limited && (self.is_blocked(node, ip, now) || !self.has_quota(node, now));
+        if is_dead || is_throttled() {
             return None;
         }
         let Value::Dict(message) = serde_bencode::from_bytes(packet).unwrap() else { panic!("no message") };

@@ -169,7 +169,8 @@ impl World {
                 continue;
             };
             self.clients[client].sent.push((self.now, to));
-            if self.down.contains(&to) || self.bep5_only.contains(&to) && !is_find_node(&packet) {
+            let is_unsupported = || self.bep5_only.contains(&to) && !is_find_node(&packet);
+            if self.down.contains(&to) || is_unsupported() {
                 continue;
             }
             if let Some((time, answer)) = self.nodes.ask(to, &packet, self.clients[client].ip, self.now) {

@@ -127,7 +127,10 @@ impl Machine {
             link.watch.needs_round |= link.watch.needs_room.is_some_and(|bytes| bytes <= room);
         }
         // A reconciliation has to end before it shows that everything fits.
-        let is_full = |link: &Link| link.watch.needs_room.is_some() || self.was_full && link.watch.is_in_round();
+        let is_full = |link: &Link| {
+            let may_still_be_full = self.was_full && link.watch.is_in_round();
+            link.watch.needs_room.is_some() || may_still_be_full
+        };
         let is_full = self.links.active().any(|(_, link)| is_full(link));
         if std::mem::replace(&mut self.was_full, is_full) != is_full {
             self.has_unlisted_declines &= is_full;
@@ -200,7 +203,8 @@ impl Machine {
         link.state = LinkState::Connected(status);
         let differs = status.digest.is_some() && status.digest != self.table.select(link.filters()).digest();
         // The digest of a filtered watch says nothing of other keys.
-        let has_news = differs || has_keys_to_fetch && !link.filters().is_empty();
+        let may_have_other_keys = has_keys_to_fetch && !link.filters().is_empty();
+        let has_news = differs || may_have_other_keys;
         if before.map(|before| before.role) != Some(status.role) {
             link.watch.forget_acks();
             for call in self.calls.values() {
