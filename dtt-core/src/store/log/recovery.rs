@@ -234,6 +234,8 @@ impl Recovery<'_> {
             // The other process has gone on from the file's time, so the suspension would make its entries too old.
             loaded.loaded_ms = self.log.running_ms();
             loaded.values.resume(std::mem::take(&mut state.values));
+            // These fields describe this process, so the file cannot supply them: where the log ended when this process opened the log, the
+            // confirmed clock, the damage counted so far, and a pending request to close or delete.
             let State { old, confirmed_ms, damaged, ending, .. } = *state;
             let loaded = State { old, confirmed_ms, damaged, ending, progress_at_release: progress, ..loaded };
             for (_, entry) in std::mem::replace(state, loaded).unwritten.entries {
