@@ -139,6 +139,10 @@ type TopicStats struct {
 	ValueBytes uint64
 	// Values of other members that were declined, since the table had reached twice `values.size`.
 	ValuesDeclined uint64
+	// This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+	UnconfirmedMessages uint64
+	// Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+	UnconfirmedBytes uint64
 }
 
 func newTopicStats(values []uint64) TopicStats {
@@ -184,6 +188,8 @@ func newTopicStats(values []uint64) TopicStats {
 		ValueKeys:            values[46],
 		ValueBytes:           values[47],
 		ValuesDeclined:       values[48],
+		UnconfirmedMessages:  values[49],
+		UnconfirmedBytes:     values[50],
 	}
 }
 

@@ -89,7 +89,7 @@
 #define DTT_ABI_VERSION 0
 
 // How many places this header knows for dtt_topic_stats.
-#define DTT_TOPIC_STATS 49
+#define DTT_TOPIC_STATS 51
 
 // How many places this header knows for dtt_node_stats and dtt_topic_dht_health.
 #define DTT_NODE_STATS 13
@@ -344,6 +344,10 @@ enum dtt_topic_stat_t
     DTT_STAT_VALUE_BYTES = 47,
     // Values of other members that were declined, since the table had reached twice values.size.
     DTT_STAT_VALUES_DECLINED = 48,
+    // This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+    DTT_STAT_UNCONFIRMED_MESSAGES = 49,
+    // Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+    DTT_STAT_UNCONFIRMED_BYTES = 50,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L

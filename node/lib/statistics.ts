@@ -130,6 +130,10 @@ export interface TopicStats {
   valueBytes: number;
   /** Values of other members that were declined, since the table had reached twice `values.size`. */
   valuesDeclined: number;
+  /** This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run. */
+  unconfirmedMessages: number;
+  /** Bytes of the unconfirmed messages with their headers, estimated from each run's average message size. */
+  unconfirmedBytes: number;
 }
 
 /** The state of the DHT client that a node or topic uses. Topics of equal DHT configuration share it. */

@@ -152,6 +152,10 @@ class TopicStats:
     """Bytes in the table of retained values, as the option ``values.size`` counts them."""
     values_declined: int = 0
     """Values of other members that were declined, since the table had reached twice ``values.size``."""
+    unconfirmed_messages: int = 0
+    """This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run."""
+    unconfirmed_bytes: int = 0
+    """Bytes of the unconfirmed messages with their headers, estimated from each run's average message size."""
 
 
 @dataclass(frozen=True)

@@ -107,6 +107,10 @@ statistics! {
         value_bytes: u64 = 47;
         /// Values of other members that were declined, since the table had reached twice `values.size`.
         values_declined: u64 = 48;
+        /// This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+        unconfirmed_messages: u64 = 49;
+        /// Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+        unconfirmed_bytes: u64 = 50;
     }
 
     /// Rejected values from a topic's DHT slots, by reason.

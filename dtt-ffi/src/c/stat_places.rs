@@ -105,10 +105,14 @@ pub enum dtt_topic_stat_t {
     DTT_STAT_VALUE_BYTES = 47,
     /// Values of other members that were declined, since the table had reached twice values.size.
     DTT_STAT_VALUES_DECLINED = 48,
+    /// This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+    DTT_STAT_UNCONFIRMED_MESSAGES = 49,
+    /// Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+    DTT_STAT_UNCONFIRMED_BYTES = 50,
 }
 
 /// How many places this header knows for dtt_topic_stats.
-pub const DTT_TOPIC_STATS: usize = 49;
+pub const DTT_TOPIC_STATS: usize = 51;
 
 /// The places of a node's statistics, for dtt_node_stats and dtt_topic_dht_health. The latter has those of the
 /// DHT alone. Times are milliseconds, DTT_NEVER if it has not happened. Places never change; new ones come at the

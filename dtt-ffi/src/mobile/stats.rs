@@ -266,6 +266,12 @@ pub struct TopicStats {
     /// Values of other members that were declined, since the table had reached twice `values.size`.
     #[uniffi(default = 0)]
     pub values_declined: u64,
+    /// This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+    #[uniffi(default = 0)]
+    pub unconfirmed_messages: u64,
+    /// Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+    #[uniffi(default = 0)]
+    pub unconfirmed_bytes: u64,
 }
 
 impl From<dtt_core::TopicStats> for TopicStats {
@@ -320,6 +326,8 @@ impl From<dtt_core::TopicStats> for TopicStats {
             value_keys: stats.value_keys as u64,
             value_bytes: stats.value_bytes as u64,
             values_declined: stats.values_declined as u64,
+            unconfirmed_messages: stats.unconfirmed_messages as u64,
+            unconfirmed_bytes: stats.unconfirmed_bytes as u64,
         }
     }
 }

@@ -7896,6 +7896,14 @@ public struct TopicStats: Equatable, Hashable {
      * Values of other members that were declined, since the table had reached twice `values.size`.
      */
     public var valuesDeclined: UInt64
+    /**
+     * This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+     */
+    public var unconfirmedMessages: UInt64
+    /**
+     * Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+     */
+    public var unconfirmedBytes: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -8048,7 +8056,13 @@ public struct TopicStats: Equatable, Hashable {
          */valueBytes: UInt64 = UInt64(0),
         /**
          * Values of other members that were declined, since the table had reached twice `values.size`.
-         */valuesDeclined: UInt64 = UInt64(0)) {
+         */valuesDeclined: UInt64 = UInt64(0),
+        /**
+         * This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+         */unconfirmedMessages: UInt64 = UInt64(0),
+        /**
+         * Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+         */unconfirmedBytes: UInt64 = UInt64(0)) {
         self.lookups = lookups
         self.lookupsUnanswered = lookupsUnanswered
         self.recordsAccepted = recordsAccepted
@@ -8098,6 +8112,8 @@ public struct TopicStats: Equatable, Hashable {
         self.valueKeys = valueKeys
         self.valueBytes = valueBytes
         self.valuesDeclined = valuesDeclined
+        self.unconfirmedMessages = unconfirmedMessages
+        self.unconfirmedBytes = unconfirmedBytes
     }
 
 
@@ -8164,7 +8180,9 @@ public struct FfiConverterTypeTopicStats: FfiConverterRustBuffer {
                 storeFailing: FfiConverterUInt64.read(from: &buf),
                 valueKeys: FfiConverterUInt64.read(from: &buf),
                 valueBytes: FfiConverterUInt64.read(from: &buf),
-                valuesDeclined: FfiConverterUInt64.read(from: &buf)
+                valuesDeclined: FfiConverterUInt64.read(from: &buf),
+                unconfirmedMessages: FfiConverterUInt64.read(from: &buf),
+                unconfirmedBytes: FfiConverterUInt64.read(from: &buf)
         )
     }
 
@@ -8218,6 +8236,8 @@ public struct FfiConverterTypeTopicStats: FfiConverterRustBuffer {
         FfiConverterUInt64.write(value.valueKeys, into: &buf)
         FfiConverterUInt64.write(value.valueBytes, into: &buf)
         FfiConverterUInt64.write(value.valuesDeclined, into: &buf)
+        FfiConverterUInt64.write(value.unconfirmedMessages, into: &buf)
+        FfiConverterUInt64.write(value.unconfirmedBytes, into: &buf)
     }
 }
 

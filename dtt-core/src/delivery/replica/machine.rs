@@ -165,6 +165,8 @@ pub(crate) struct Counts {
     pub(crate) contradictions: u64,
     pub(crate) held_back: u64,
     pub(crate) memory_bytes: u64,
+    pub(crate) unconfirmed_messages: u64,
+    pub(crate) unconfirmed_bytes: u64,
 }
 
 impl Replica {
@@ -302,11 +304,14 @@ impl Replica {
     }
 
     pub(crate) fn counts(&self) -> Counts {
+        let unstored = self.index.store.unstored();
         Counts {
             missed: self.index.missed,
             contradictions: self.index.contradictions,
             held_back: self.index.held_back() as u64,
             memory_bytes: self.index.store.memory.bytes() as u64,
+            unconfirmed_messages: unstored.messages,
+            unconfirmed_bytes: unstored.bytes,
         }
     }
 

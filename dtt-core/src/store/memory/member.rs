@@ -14,11 +14,29 @@ pub(crate) struct Store {
     pub(crate) log: Option<Arc<dyn LogIndex>>,
     /// The receipts of this node's sessions, if there is no log to keep them.
     receipts: BTreeMap<SessionId, Receipts>,
+    /// What this node has published in each session, if there is no log to count it.
+    published: BTreeMap<SessionId, Amount>,
+}
+
+/// A number of messages, and their size.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Amount {
+    pub(crate) messages: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Amount {
+    /// Adds some messages of a session at their average size. The size of each one is known only to the disk.
+    fn add_part(&mut self, messages: u64, session: Self) {
+        let bytes = u128::from(session.bytes) * u128::from(messages) / u128::from(session.messages.max(1));
+        self.messages = self.messages.saturating_add(messages);
+        self.bytes = self.bytes.saturating_add(u64::try_from(bytes).unwrap_or(u64::MAX));
+    }
 }
 
 impl Store {
     pub(crate) fn new(memory: MemoryStore, log: Option<Arc<dyn LogIndex>>) -> Self {
-        Self { memory, log, receipts: BTreeMap::new() }
+        Self { memory, log, receipts: BTreeMap::new(), published: BTreeMap::new() }
     }
 
     /// Reads the log's index. The default if there is no log.
@@ -66,6 +84,26 @@ impl Store {
         }
     }
 
+    /// This node has published the next message of a session.
+    pub(crate) fn count_published(&mut self, id: SessionId, size: usize) {
+        if self.log.is_none() {
+            let published = self.published.entry(id).or_default();
+            published.messages += 1;
+            published.bytes += size as u64;
+        }
+    }
+
+    /// The messages that were published through this store and have no keeper's receipt. A log counts only those that it holds.
+    pub(crate) fn unstored(&self) -> Amount {
+        let mut unstored = self.read_log(unstored_in_log);
+        for (id, published) in &self.published {
+            let numbers = Ranges::of(0, published.messages);
+            let messages = self.read_receipts(id, |receipts| numbers.without(&receipts.stored).count());
+            unstored.add_part(messages, *published);
+        }
+        unstored
+    }
+
     pub(crate) fn read_receipts<T>(&self, id: &SessionId, read: impl Fn(&Receipts) -> T) -> T {
         let found = match self.log {
             Some(_) => self.logged(id, |it| Some(read(&it.annex.receipts))),
@@ -95,4 +133,14 @@ impl Store {
             held.sessions.iter().filter_map(|(id, it)| Some((*id, it.annex.receipts.answered?))).collect()
         })
     }
+}
+
+fn unstored_in_log(held: &Held) -> Amount {
+    let mut unstored = Amount::default();
+    let own_sessions = held.sessions.values().filter(|session| session.annex.receipts.answered.is_some());
+    for session in own_sessions {
+        let messages = session.numbers.without(&session.annex.receipts.stored).count();
+        unstored.add_part(messages, Amount { messages: session.numbers.count(), bytes: session.bytes });
+    }
+    unstored
 }

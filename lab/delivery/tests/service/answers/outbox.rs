@@ -28,6 +28,33 @@ fn sync_waits_for_what_an_earlier_key_has_published_into_the_log() {
 }
 
 #[test]
+fn the_statistics_count_own_messages_of_any_key_until_a_keeper_confirms_them() {
+    simulate(async |mut world| {
+        let [mut phone, server] = [(); 2].map(|()| Machine::new(&mut world));
+        let author = phone.found().await;
+        let ticket = author.ticket();
+        author.publish(numbered(0..60, 3000)).await;
+        sleep(seconds(1.0)).await;
+        assert_eq!(author.topic.stats().unconfirmed_messages, 60);
+        author.exit().await;
+
+        phone.replace_key();
+        let author = restart(&phone, &ticket, with_log()).await;
+        let stats = author.topic.stats();
+        assert_eq!(stats.unconfirmed_messages, 60);
+        assert!((180_000..210_000).contains(&stats.unconfirmed_bytes), "{}", stats.unconfirmed_bytes);
+        author.exit().await;
+
+        let keeper = restart(&server, &ticket, with_log()).await;
+        let author = phone.meet(&keeper).await;
+        assert!(sync(&author).await);
+        for stats in [author.topic.stats(), keeper.topic.stats()] {
+            assert_eq!((stats.unconfirmed_messages, stats.unconfirmed_bytes), (0, 0));
+        }
+    });
+}
+
+#[test]
 fn sync_gets_the_receipts_of_an_earlier_key_from_a_keeper_that_lacks_nothing() {
     simulate(async |mut world| {
         let [mut phone, server] = [(); 2].map(|()| Machine::new(&mut world));

@@ -11361,6 +11361,16 @@ data class TopicStats (
      * Values of other members that were declined, since the table had reached twice `values.size`.
      */
     val `valuesDeclined`: kotlin.ULong = 0uL
+    ,
+    /**
+     * This node's messages that no keeper has confirmed. With a log, those that the log holds, of any run.
+     */
+    val `unconfirmedMessages`: kotlin.ULong = 0uL
+    ,
+    /**
+     * Bytes of the unconfirmed messages with their headers, estimated from each run's average message size.
+     */
+    val `unconfirmedBytes`: kotlin.ULong = 0uL
 
 ){
 
@@ -11417,6 +11427,8 @@ data class TopicStats (
     @SinceKotlin("99.0") @JvmName("getValueKeys") fun getValueKeysForJava(): Long = valueKeys.toLong()
     @SinceKotlin("99.0") @JvmName("getValueBytes") fun getValueBytesForJava(): Long = valueBytes.toLong()
     @SinceKotlin("99.0") @JvmName("getValuesDeclined") fun getValuesDeclinedForJava(): Long = valuesDeclined.toLong()
+    @SinceKotlin("99.0") @JvmName("getUnconfirmedMessages") fun getUnconfirmedMessagesForJava(): Long = unconfirmedMessages.toLong()
+    @SinceKotlin("99.0") @JvmName("getUnconfirmedBytes") fun getUnconfirmedBytesForJava(): Long = unconfirmedBytes.toLong()
 
     companion object
 }
@@ -11476,6 +11488,8 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterULong.read(buf),
             FfiConverterULong.read(buf),
             FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
         )
     }
 
@@ -11528,7 +11542,9 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterULong.allocationSize(value.`storeFailing`) +
             FfiConverterULong.allocationSize(value.`valueKeys`) +
             FfiConverterULong.allocationSize(value.`valueBytes`) +
-            FfiConverterULong.allocationSize(value.`valuesDeclined`)
+            FfiConverterULong.allocationSize(value.`valuesDeclined`) +
+            FfiConverterULong.allocationSize(value.`unconfirmedMessages`) +
+            FfiConverterULong.allocationSize(value.`unconfirmedBytes`)
     )
 
     override fun write(value: TopicStats, buf: ByteBuffer) {
@@ -11581,6 +11597,8 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterULong.write(value.`valueKeys`, buf)
             FfiConverterULong.write(value.`valueBytes`, buf)
             FfiConverterULong.write(value.`valuesDeclined`, buf)
+            FfiConverterULong.write(value.`unconfirmedMessages`, buf)
+            FfiConverterULong.write(value.`unconfirmedBytes`, buf)
     }
 }
 
