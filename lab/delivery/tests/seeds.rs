@@ -114,6 +114,12 @@ pin! {
     a_fleet_without_a_dht_heals_after_power_cuts: [4231],
         "Fleets contact_dialed";
 
+    a_fleet_keeps_the_contract_while_disks_fail_and_readers_pass: [25, 3349],
+        "ShortRuns LostKeeperDisk FullKeeperDisk RebuiltOutbox AbsentKeepers PassingReaders";
+
+    a_reader_with_a_small_log_gets_its_history: [1191],
+        "LongHistory";
+
     damage_excuses_only_what_was_written_before: [6164],
         "FlippedBit",
         DamagedLogSkipsFlush => "is confirmed, and 0 connected keepers";
