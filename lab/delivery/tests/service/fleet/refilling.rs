@@ -105,6 +105,29 @@ fn the_receipt_of_a_keeper_that_is_gone_does_not_stand_for_the_keeper_that_answe
 }
 
 #[test]
+fn sync_waits_until_the_keeper_that_answers_has_the_unsigned_messages() {
+    simulate(async |mut world| {
+        let options = || with_options("log.path=/log,unsigned_messages=true");
+        let server = Machine::new(&mut world);
+        let slow = server.start().await.join_with(&dtt_core::Ticket::random(), options()).await;
+        let gone = Machine::new(&mut world).start().await.meet_with(&slow, options()).await;
+        let laptop = Machine::new(&mut world).start().await.meet_with(&slow, options()).await;
+        sleep(seconds(10.0)).await;
+
+        fill_disk(&server, true);
+        let ids = post_all(&laptop, numbered(0..1, 4)).await;
+        confirm(&laptop, ids[0], 1).await.unwrap();
+        gone.exit().await;
+        sleep(seconds(30.0)).await;
+        assert_eq!(sync_outcome(&laptop).await, SyncOutcome::TimedOut);
+
+        fill_disk(&server, false);
+        assert!(sync(&laptop).await);
+        assert_eq!(server.durable(&slow.ticket()).await, [0]);
+    });
+}
+
+#[test]
 fn a_full_host_does_not_hold_up_a_backlog_that_another_keeper_takes() {
     simulate(async |mut world| {
         for names_keepers in [false, true] {
