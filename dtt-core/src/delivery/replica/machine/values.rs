@@ -111,11 +111,18 @@ impl Replica {
         }
     }
 
+    /// Whether a round with this keeper counts as a catch-up. While a named member is silent, an unnamed keeper may be as new as this one.
+    fn stands_for_named_members(&self, keeper: &PeerId) -> bool {
+        let mut named = self.links.required.clone();
+        named.extend(self.directory.ticket_members().map(|member| member.id));
+        named.contains(keeper) || named.iter().all(|member| self.links.is_reconciled(member))
+    }
+
     /// The table has all that a peer had at this stamp.
     pub(crate) fn values_reconciled(&mut self, peer: PeerId, generation: Stamp, round: Stamp, table: TableKind) {
         if let Some(link) = self.links.get_mut(&peer).filter(|link| link.generation() == generation) {
             link.end_round_of_values(round, table);
-            if link.is_keeper() {
+            if link.is_keeper() && self.stands_for_named_members(&peer) {
                 self.note_whole_table();
             }
             self.links.note_keeper_facts(peer);

@@ -69,6 +69,29 @@ fn only_a_log_that_has_caught_up_before_answers_from_its_own_table() {
 }
 
 #[test]
+fn two_new_logs_do_not_catch_up_by_meeting_each_other() {
+    simulate(async |mut world| {
+        let (_, keeper) = found_without_dht(&mut world).await;
+        let ticket = keeper.invitation();
+        set(&keeper, "door", "locked").await.unwrap();
+        keeper.exit().await;
+
+        let machine = Machine::new(&mut world);
+        let first_run = machine.start().await.join_with(&ticket, with_log()).await;
+        let other = Machine::new(&mut world).start().await.join_with(&ticket, with_log()).await;
+        introduce(&other, &first_run).await;
+        sleep(seconds(10.0)).await;
+        other.exit().await;
+        first_run.exit().await;
+
+        let pump = world.peer().await.join_with(&ticket, with_options(PUMP)).await;
+        let laptop = machine.start().await.join_with(&ticket, with_log()).await;
+        introduce(&laptop, &pump).await;
+        assert_eq!(count(&laptop, "door").await, Err(ErrorKind::Timeout));
+    });
+}
+
+#[test]
 fn a_new_lone_keeper_answers_beside_devices_that_all_have_filters() {
     simulate(async |mut world| {
         let (_, keeper) = found_without_dht(&mut world).await;
