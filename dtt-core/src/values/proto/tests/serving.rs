@@ -4,7 +4,7 @@ use super::{JOB, KEEPER, MEMBER, solo::*};
 use crate::{
     store::{RowState, ValueRow},
     values::proto::{Arrival, Handle},
-    wire::v2::values::{Record, Request, Update, WatchValues},
+    wire::v2::values::{Record, Request, Status, Update, WatchValues},
 };
 
 /// The bytes of a record beside its content, if its key has 4.
@@ -72,7 +72,10 @@ fn the_digest_is_that_of_the_winners_and_an_equal_one_ends_a_reconciliation() {
     solo.receive(None, winners.to_vec(), Arrival::Pushed);
     let [one, other] = winners.map(|it| u64::from_le_bytes(*it.rank().hash.first_chunk().unwrap()));
     let feed = solo.with(|it| it.add_feed([1; 32], FOLLOWS));
-    assert_eq!(solo.updates(feed), [Update::Status(status(KEEPER, Some(one ^ other)))]);
+    assert_eq!(
+        solo.updates(feed),
+        [Update::Status(Status { names_declined: true, ..status(KEEPER, Some(one ^ other)) })]
+    );
     solo.request(feed, Request::Reconcile(Some(one ^ other)));
     assert_eq!(solo.updates(feed), [Update::Synced]);
     solo.request(feed, Request::Want(vec![claims(1)[0].0]));
@@ -128,7 +131,9 @@ fn a_member_acknowledges_at_once_and_a_passive_one_never() {
 fn a_status_follows_a_new_role_and_rows_that_another_process_has_written() {
     let mut solo = Solo::new(KEEPER);
     let feed = solo.serve(1);
-    for (role, expected) in [(KEEPER, vec![]), (JOB, vec![Update::Status(status(JOB, None))])] {
+    for (role, expected) in
+        [(KEEPER, vec![]), (JOB, vec![Update::Status(Status { names_declined: true, ..status(JOB, None) })])]
+    {
         solo.with(|it| it.set_role(role));
         assert_eq!(solo.updates(feed), expected);
     }

@@ -122,8 +122,11 @@ fn sync_waits_for_the_upload_to_one_keeper() {
         assert_eq!(node.until(9000).send(1, Update::CaughtUp).trace_of(&["call"]), trace);
     }
     let mut node = Node::keeper();
-    node.meet(2, KEEPER).sync().reconcile(1, UPLOADING).reconcile(2, KEEPER).send(2, Update::CaughtUp);
+    node.publish(0).commit();
+    node.meet(2, KEEPER).sync().reconcile(1, UPLOADING).reconcile(2, KEEPER);
+    node.have(1, ack(own(), 1)).have(2, ack(own(), 1)).send(2, Update::CaughtUp);
     assert_eq!(node.trace_of(&["call"]), "", "that keeper was not asked");
+    assert_eq!(node.send(1, Update::CaughtUp).trace_of(&["call"]), "0 call 2 true");
     let mut node = Node::joined(defaults(), Some(new_log()), PLAIN);
     node.sync().reconcile(1, Hello { sends_caught_up: true, ..PLAIN });
     assert_eq!(node.trace_of(&["call"]), "0 call 2 true");
