@@ -206,7 +206,10 @@ impl CatchUp {
         if purpose == Purpose::ProveAbsence && !self.proves_absence(sources, link) {
             return false;
         }
-        if link.table() == TableKind::Whole || sources.is_keeper {
+
+        // After a complete `sync`, a program takes its table for whole. A new log gives no reason for that.
+        let trusts_own_table = if purpose == Purpose::Sync { sources.has_caught_up_before } else { sources.is_keeper };
+        if link.table() == TableKind::Whole || trusts_own_table {
             return true;
         }
 

@@ -144,13 +144,14 @@ fn a_keeper_a_controller_and_a_leaf_catch_up_with_only_filtered_devices() {
             assert_eq!(keys(&hub, "state").await.unwrap(), ["state"], "{options}");
 
             // Rule 4 of the contract: a new log cannot tell whether the ticket's silent member has further keys.
+            let has_stale_ticket = options == "log.path=/log";
             let all = keys(&hub, "#").await;
-            if options == "log.path=/log" {
+            if has_stale_ticket {
                 assert_eq!(all, Err(dtt_core::ErrorKind::Timeout));
             } else {
                 assert_eq!(all.unwrap(), ["state"], "{options}");
             }
-            assert!(sync(&hub).await, "{options}");
+            assert_eq!(sync(&hub).await, !has_stale_ticket, "{options}");
 
             set(&hub, "setting", "60").await;
             assert_eq!(keys(&pump, "setting").await.unwrap(), ["setting"], "{options}");
