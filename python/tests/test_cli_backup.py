@@ -68,7 +68,9 @@ def test_a_side_file_that_was_lost_after_a_kill_is_reported(shell: Shell, tmp_pa
     sub.kill()
     sub.wait()
     (tmp_path / "link").symlink_to(log)
-    assert shell.run("log check", "--log", tmp_path / "link") == (0, b"messages: 1, bytes: 3, missing: 0\n", "")
+    code, output, errors = shell.run("log check", "--log", tmp_path / "link")
+    assert (code, output) == (0, b"messages: 1, bytes: 3, missing: 0\n")
+    assert errors.startswith("dtt: waiting for a keeper's confirmation: 1 message, ") and errors.count("\n") == 1
     (tmp_path / "log-wal").unlink()
     code, _, errors = shell.run("log check", "--log", log)
     assert (code, "-wal" in errors, "dtt-log-" in errors) == (cli.MISSING, True, False), errors

@@ -165,7 +165,9 @@ def test_a_log_has_what_pub_sent_alone(shell: Shell, tmp_path: Path) -> None:
     assert (code, contents(output), errors) == (0, [b"one", b"\xff", b"three"], "")
     cursor = json.loads(output.splitlines()[0])["cursor"]
     assert shell.run("sub", *log, "--after", cursor, "--count", "2") == (0, b"\xff\nthree\n", "")
-    assert shell.run("log check", *log) == (0, b"messages: 3, bytes: 9, missing: 0\n", "")
+    code, output, errors = shell.run("log check", *log)
+    assert (code, output) == (0, b"messages: 3, bytes: 9, missing: 0\n")
+    assert errors.startswith("dtt: waiting for a keeper's confirmation: 3 messages, ") and errors.count("\n") == 1
 
     (tmp_path / "rubbish").write_bytes(100 * BINARY)
     shell.ticket_file.write_text(str(dtt.Ticket.create()))

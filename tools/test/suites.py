@@ -59,7 +59,7 @@ SHORT_TIER = [
 ]
 LONG_TIER = [
     *("simulation/fresh", "simulation/swarms", "network", "mqtt/long", "fuzz"),
-    *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c", "python/frameworks"),
+    *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c", "python/frameworks", "python/page"),
     *(f"{language}/long" for language in LANGUAGES),
     *("released/earlier", "lint/long", "browser/build", "browser/tests", "shipped", "packages", "demo"),
     "install",
@@ -317,6 +317,7 @@ def languages() -> list[Suite]:
             tools="qt redis-server",
             probe=partial(missing, "redis-server"),
         ),
+        python("python/page", "tools/test/python chromium", tools="chromium", probe=partial(missing, "chromium")),
         python("mqtt/short", "tools/test/python mqtt", tools="mosquitto openssl", probe=lacks_mosquitto),
         python(
             "mqtt/long",

@@ -229,6 +229,7 @@ FOLDER/invitations gets each ticket with the keeper's addresses, with which memb
         type=_options.listen_address,
         help="serve /healthz and /metrics at HOST:PORT, or at PORT of 127.0.0.1 (default: off)",
     )
+    parser.add_argument("--page", action="store_true", help="also serve a status page at the address of --http")
     parser.set_defaults(run=_runs("keep"))
 
 
@@ -297,6 +298,14 @@ if it is not running."""
     holder.add_argument("--dir", metavar="FOLDER", type=_options.file, help="the folder of a keeper or a bridge")
     holder.add_argument("--log", metavar="FILE", type=_options.file, help="the log of a running command")
     holder.add_argument("--key-file", metavar="FILE", type=_options.file, help="the key of a running command")
+    parser.add_argument("--members", action="store_true", help="list a keeper's members with their last contacts")
+    parser.add_argument(
+        "--silent",
+        metavar="TIME",
+        type=_since.parse,
+        help="only the members not seen for a duration such as 2h, or since a time; the code is 7 if there are any",
+    )
+    parser.add_argument("--skip-once", action="store_true", help="omit the ids that came only once, as jobs do")
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.set_defaults(run=_runs("status"), hint="")
 

@@ -6,10 +6,14 @@ import contextlib
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import dtt
 from dtt._node import BaseNode
 from dtt._topic import BaseTopic
+
+if TYPE_CHECKING:
+    from dtt.cli._contacts.recorder import Recorder
 
 # A member tells a stranger nothing, so a key cannot know which of the two it is.
 NOT_LISTED = "this key is not on the list, or has met no member yet"
@@ -54,6 +58,8 @@ class Served:
     failure: JoinFailure | None = None
     is_kept: bool = False
     """Whether ``dtt keep`` or ``dtt mqtt`` stores the topic."""
+    contacts: Recorder | None = None
+    """Only ``dtt keep`` records them."""
 
 
 @dataclass(frozen=True)

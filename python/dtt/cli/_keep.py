@@ -13,6 +13,7 @@ from pathlib import Path
 import dtt
 from dtt import blocking
 from dtt.cli import REFUSED, Failed, _files, _health, _ids, _limits, _options, _session
+from dtt.cli._contacts.recorder import Recorder
 from dtt.cli._control.record import Subject
 from dtt.cli._control.server import Holder
 from dtt.cli._health import Served
@@ -29,6 +30,9 @@ RETRY_INTERVAL = 30
 
 def run(options: argparse.Namespace) -> int:
     """Stays in some topics and stores their messages, until a signal comes or all topics have removed this key."""
+    if options.page and options.http is None:
+        raise dtt.InvalidArgumentError("--page needs --http ADDRESS")
+
     files = TicketFiles(options.tickets)
     admins = {_ids.named("--admin", admin) for admin in options.admin}
     with running(options, admins) as keeper, contextlib.ExitStack() as stack:
@@ -36,12 +40,15 @@ def run(options: argparse.Namespace) -> int:
         if options.http is not None:
             from dtt.cli import _metrics
 
-            url = stack.enter_context(_metrics.serving(options.http, keeper.node, lambda: keeper.holder.topics))
+            server = _metrics.serving(options.http, keeper.node, lambda: keeper.holder.topics, options.page)
+            url = stack.enter_context(server)
         keeper.start(files.read(), files.is_named)
         count = len(keeper.topics())
         _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {keeper.node.id}")
         if url is not None:
             _options.tell(f"serving /healthz and /metrics at {url}")
+        if options.page:
+            _options.tell(f"serving the status page at {url}/")
         _options.tell(f"the limits of each topic are {' and '.join(_limits.settings(keeper.node.config))}")
         while keeper.report():
             time.sleep(POLL_INTERVAL)
@@ -71,6 +78,7 @@ def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[K
         holder.claim(Subject.of_log(folder / _limits.LOG))
         keeper = Keeper(node, holder, options, admins, limits)
         stack.callback(keeper.report_deleted)
+        stack.callback(keeper.stop_recording)
         yield keeper
 
 
@@ -109,6 +117,7 @@ class Keeper:
         self._log = node.config.topics.log.path or self.folder / _limits.LOG
         self._entries: dict[str, _Entry] = {}
         self._statuses: dict[dtt.TopicId, str] = {}
+        self._recorders: dict[dtt.TopicId, Recorder] = {}
 
     def start(self, files: Mapping[str, Content], is_named: Callable[[str], bool]) -> None:
         """Joins the first topics. What would only be trouble later is an error now, unless it concerns a file in a folder
@@ -132,6 +141,13 @@ class Keeper:
         """Follows the ticket files, and renews what ``dtt status`` shows."""
         self._follow(files)
         self.holder.offer(self.node, self.served())
+        for recorder in self._recorders.values():
+            recorder.save_if_due()
+
+    def stop_recording(self) -> None:
+        """Saves the members' last contacts."""
+        for recorder in self._recorders.values():
+            recorder.close()
 
     def _follow(self, files: Mapping[str, Content]) -> None:
         """Joins the topics of new tickets, and leaves those that no file names anymore."""
@@ -150,6 +166,8 @@ class Keeper:
         self.report_deleted()
         for id in before.keys() - self.topics().keys():
             self._statuses.pop(id, None)
+            if id in self._recorders:
+                self._recorders.pop(id).close()
             try:
                 before[id].close()
             except dtt.StorageError as error:
@@ -194,7 +212,8 @@ class Keeper:
             failure = _health.JoinFailure(entry.ticket._identify()[1], entry.join_error)
         shown = None if problem is None else _shown(str(problem))
         is_kept = not self.node.config.topics.delivery.publish_only
-        return Served(_shown(name), entry.topic, self._log, shown, failure=failure, is_kept=is_kept)
+        contacts = None if entry.topic is None else self._recorders.get(entry.topic.id)
+        return Served(_shown(name), entry.topic, self._log, shown, failure=failure, is_kept=is_kept, contacts=contacts)
 
     def _join(self, entry: _Entry, ticket: dtt.Ticket) -> None:
         entry.ticket, entry.tried_at = ticket, time.monotonic()
@@ -202,6 +221,8 @@ class Keeper:
         try:
             nick, shared = self._options.nick, _options.access_dir(self._options, ticket)
             entry.topic = topic = _session.join(self.node, ticket, None, nick=nick, log=self._log, access_dir=shared)
+            if self._options.command == "keep":
+                self._record_contacts(topic)
             # Only the first join saves them. A later one would undo an edit of the file that waits for the next start.
             _limits.save(self.folder, topic, self._unsaved_limits)
             self._unsaved_limits = Limits()
@@ -210,6 +231,15 @@ class Keeper:
                 topic.grant(self._admins - topic.access().removed, "admin")
         except (dtt.DttError, OSError) as error:
             entry.join_error = error
+
+    def _record_contacts(self, topic: blocking.Topic) -> None:
+        """A topic has one recorder, however many files name it."""
+        if topic.id in self._recorders and self._recorders[topic.id].topic.closed:
+            self._recorders.pop(topic.id).close()
+        if topic.id not in self._recorders:
+            # A topic closes at once if it has removed this key. The health check reports that.
+            with contextlib.suppress(dtt.ClosedError):
+                self._recorders[topic.id] = Recorder(topic, self.node.id, self.folder)
 
     def _invite(self, name: str, entry: _Entry) -> None:
         """Writes the ticket with this node's addresses. It is a secret, so it goes to a file and not to the output."""

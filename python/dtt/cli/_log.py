@@ -17,6 +17,7 @@ from dtt import _wait, blocking
 from dtt.cli import (
     MISSING,
     Failed,
+    _amounts,
     _chat_log,
     _content,
     _cursor,
@@ -61,7 +62,7 @@ def run(options: argparse.Namespace) -> int:
         elif options.action == "export":
             _export(topic, check)
         else:
-            _print(found := check(), options.json)
+            _print(found := check(), topic.stats(), options.json)
             judged = found._replace(missing=found.damaged) if options.damage_only else found
             _judge(judged, may_be_empty=options.allow_empty or _has_access_list(topic))
     return 0
@@ -83,12 +84,16 @@ def _export(topic: blocking.Topic, check: Callable[[], LogCheck]) -> None:
         _judge(check(), may_be_empty=_has_access_list(topic))
 
 
-def _print(found: LogCheck, as_json: bool) -> None:
+def _print(found: LogCheck, stats: dtt.TopicStats, as_json: bool) -> None:
     if as_json:
-        _content.write_json(found._asdict())
+        backlog = {"unconfirmed_messages": stats.unconfirmed_messages, "unconfirmed_bytes": stats.unconfirmed_bytes}
+        _content.write_json({**found._asdict(), **backlog})
     else:
         values = f", values: {found.values}" if found.values else ""
         print(f"messages: {found.messages}, bytes: {found.bytes}, missing: {found.missing}{values}", flush=True)
+        if stats.unconfirmed_messages:
+            # Scripts compare the line above, so the output gets no further text.
+            _options.tell(_amounts.backlog(stats))
 
 
 def _has_access_list(topic: blocking.Topic) -> bool:

@@ -1,4 +1,4 @@
-"""``dtt keep --http``: a health check, and the statistics for Prometheus."""
+"""``dtt keep --http``: a health check, the statistics for Prometheus, and the route of the status page."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ import dtt
 from dtt import _stats, blocking
 from dtt.cli import Failed, _health
 from dtt.cli._health import Served
+from dtt.cli._page import assets, hosts, render
 
 try:
     from prometheus_client.core import CollectorRegistry, CounterMetricFamily, GaugeMetricFamily, Metric
@@ -44,10 +45,12 @@ Topics = Callable[[], Sequence[Served]]
 
 
 @contextlib.contextmanager
-def serving(address: tuple[str, int], node: blocking.Node, topics: Topics) -> Generator[str, None, None]:
+def serving(
+    address: tuple[str, int], node: blocking.Node, topics: Topics, has_page: bool
+) -> Generator[str, None, None]:
     """Serves in threads of its own. Gives the server's URL."""
     try:
-        server = _Server(address, node, topics)
+        server = _Server(address, node, topics, has_page)
     except OSError as error:
         raise OSError(f"--http {address[0]}:{address[1]}: {error.strerror or error}") from None
     with server:
@@ -128,9 +131,11 @@ class _Server(socketserver.ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = MAX_CONNECTIONS
 
-    def __init__(self, address: tuple[str, int], node: blocking.Node, topics: Topics) -> None:
+    def __init__(self, address: tuple[str, int], node: blocking.Node, topics: Topics, has_page: bool) -> None:
         self.address_family = socket.getaddrinfo(*address, type=socket.SOCK_STREAM)[0][0]
         self.node, self.topics = node, topics
+        self.host = address[0]
+        self.has_page = has_page
         self.registry = CollectorRegistry(auto_describe=False)
         self.registry.register(_Statistics(node, topics))
         ProcessCollector(registry=self.registry)
@@ -158,6 +163,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         keeper, path = self._keeper, self.path.partition("?")[0]
+        is_page = keeper.has_page and path == "/"
         status, kind, body = HTTPStatus.NOT_FOUND, "text/plain; charset=utf-8", b"there are /healthz and /metrics\n"
         if path == "/metrics":
             encode, kind = choose_encoder(self.headers.get("Accept", ""))
@@ -166,7 +172,15 @@ class _Handler(BaseHTTPRequestHandler):
             complaints = _complaints(keeper.topics(), keeper.node)
             status = HTTPStatus.SERVICE_UNAVAILABLE if complaints else HTTPStatus.OK
             body = "".join(f"{line}\n" for line in complaints or ["ok"]).encode()
+        elif is_page and not hosts.is_allowed(self.headers.get_all("Host", []), keeper.host):
+            status, body = HTTPStatus.FORBIDDEN, hosts.REFUSAL
+        elif is_page:
+            status, kind = HTTPStatus.OK, "text/html; charset=utf-8"
+            body = render.page(keeper.node, keeper.topics(), shows_all=self.path == "/?all").encode(errors="replace")
         self.send_response(status)
+        if is_page:
+            self.send_header("Content-Security-Policy", assets.POLICY)
+            self.send_header("Cache-Control", "no-store")
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(body)))
         self.send_header("X-Content-Type-Options", "nosniff")

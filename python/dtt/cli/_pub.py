@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import dataclasses
+import math
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -12,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import dtt
-from dtt.cli import NOBODY, Failed, _content, _job, _outbox, _session
+from dtt.cli import NOBODY, Failed, _amounts, _content, _job, _outbox, _session
 from dtt.cli._console import Console, Terminal
 from dtt.cli._job import Host, Job, Turns
 from dtt.cli._receipts import Receipts
@@ -123,6 +124,8 @@ class Publish(Job):
             else:
                 outcome = sender.send(host)
 
+            if outcome.unconfirmed is not None or outcome.hint is not None:
+                sender.tell_backlog(turns.share(math.inf))
             if host.is_keeper:
                 host.topic.flush()
             return dataclasses.asdict(outcome)
@@ -202,6 +205,16 @@ class _Sender:
                 self._publish(host, content)
             self.use(host)
         return Outcome(self._sent())
+
+    def tell_backlog(self, host: Host | None) -> None:
+        """Says how much is left after a timeout, unless that is just the one message that the outcome names."""
+        if host is None or not self._job.wait:
+            return
+        # Without a log or --stores, the topic may have no keeper, and the count would include delivered messages.
+        expects_keeper = self._job.has_log or self._job.stores > 0
+        stats = host.topic.stats()
+        if expects_keeper and stats.unconfirmed_messages > min(self._receipts.sent, 1):
+            self._console.tell(_amounts.backlog(stats))
 
     def _wait_until_listed(self, host: Host) -> None:
         """A new member gets the list from the first member that it meets, and cannot publish before."""

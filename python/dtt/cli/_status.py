@@ -6,7 +6,9 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from dtt.cli import NOBODY, TROUBLE, Failed, _content, _files, _limits, _options, _session
+import dtt
+from dtt.cli import NOBODY, TROUBLE, Failed, _amounts, _content, _files, _limits, _options, _session
+from dtt.cli._contacts import listing
 from dtt.cli._control import client, record, wire
 from dtt.cli._health import Health
 from dtt.cli._peek import printable
@@ -14,6 +16,9 @@ from dtt.cli._peek import printable
 
 def run(options: argparse.Namespace) -> int:
     """Asks the command that holds a key or a log how its topics are."""
+    if not options.members and (options.silent is not None or options.skip_once):
+        raise dtt.InvalidArgumentError("--silent and --skip-once need --members")
+
     _session.exit_on_signals()
     if options.key_file is not None:
         subject = record.Subject.of_key(_options.existing_key(options.key_file).id, options.key_file)
@@ -24,9 +29,12 @@ def run(options: argparse.Namespace) -> int:
         if (connection := client.connect(subject)) is None:
             named = options.key_file or options.dir or options.log
             raise Failed(NOBODY, f"no command is running with {_files.shown(named)}")
-        return connection.holder, connection.ask("status")
+        return connection.holder, connection.ask("members" if options.members else "status")
 
     holder, status = client.retrying(ask, wire.SILENCE)
+    if options.members:
+        return listing.show(status, options)
+
     topics = [Health(**fields) for fields in status["topics"]]
     if options.json:
         about = {"pid": holder.pid, "command": holder.command, "id": str(status["id"])}
@@ -45,7 +53,7 @@ def run(options: argparse.Namespace) -> int:
 def _line(health: Health) -> str:
     facts = [f"neighbors: {health.neighbors}", f"stored bytes: {health.stored_bytes}"]
     if health.stored_oldest is not None:
-        facts.append(f"oldest message: {_age(health.stored_oldest)}")
+        facts.append(f"oldest message: {_amounts.age(health.stored_oldest)}")
     if health.missed:
         facts.append(f"missed messages: {health.missed}")
     if health.role is not None:
@@ -61,11 +69,6 @@ def _bridge_lines(bridge: dict[str, Any]) -> list[str]:
         lines.append(f"messages {direction}: {counts}")
 
     for warning in bridge["warnings"]:
-        when = f"count: {warning['count']}, last: {_age(warning['age'])} ago"
+        when = f"count: {warning['count']}, last: {_amounts.age(warning['age'])} ago"
         lines.append(f"warning: {warning['kind']}: {warning['detail']} ({when})")
     return lines
-
-
-def _age(seconds: float) -> str:
-    unit = next((unit for unit in ("d", "h", "min") if seconds >= 2 * _options.seconds_of(unit)), "s")
-    return f"{seconds // _options.seconds_of(unit):.0f} {unit}"

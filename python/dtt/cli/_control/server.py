@@ -190,6 +190,8 @@ class Holder:
                 node = self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
                 topics = [dataclasses.asdict(_health.check(served, node)) for served in self.topics]
                 return {"id": node.id, "topics": topics, **self.further_status()}
+            case ["members"]:
+                return self._members(self._admit(session, subject, Stage.SERVING, Stage.DRAINING))
             case ["copy"] if subject.kind == "log":
                 self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
                 self._copy_log(session, subject)
@@ -204,6 +206,16 @@ class Holder:
                 return self._run(session, node, served, ticket, job)
             case _:
                 raise OSError(self._other_version())
+
+    def _members(self, node: BaseNode) -> dict[str, object]:
+        if self._command != "keep":
+            raise dtt.InvalidArgumentError(f"--members: only dtt keep has this list, and this is {self._name}")
+
+        topics: list[dict[str, object]] = []
+        for served in self.topics:
+            members = None if served.contacts is None else [vars(row) for row in served.contacts.rows(int(time.time()))]
+            topics.append({"name": served.name, "members": members})
+        return {"id": node.id, "now": int(time.time()), "topics": topics}
 
     def _admit(self, session: _Session, subject: Subject, *stages: Stage) -> BaseNode:
         with self._lock:

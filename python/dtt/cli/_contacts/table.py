@@ -1,0 +1,148 @@
+"""The last contacts of one topic's members. All times are Unix times by the keeper's clock."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+#: How many members of one topic are remembered.
+MAX_MEMBERS = 10_000
+
+HOUR = 3600
+#: For how many hours the stored messages are counted, the present one included.
+HOURS = 24
+
+#: A time that lies further in the future, in seconds, was noted by a wrong clock and proves nothing.
+CLOCK_TOLERANCE = 60
+
+
+@dataclass
+class Contact:
+    first_seen: int
+    last_seen: int
+    last_message: int | None = None
+    session: int | None = None
+    """That of its last message. Each run of a program has another."""
+    has_connected: bool = False
+    has_returned: bool = False
+    nick: str = ""
+
+    def came_once(self) -> bool:
+        """A device that has stayed connected for long is no job, although it has never had to return."""
+        return not self.has_returned and self.last_seen - self.first_seen < HOUR
+
+
+@dataclass(frozen=True)
+class Row:
+    """A member as the operator sees it."""
+
+    id: str
+    name: str | None
+    nick: str | None
+    connected: bool
+    last_seen: int | None
+    last_message: int | None
+    came_once: bool
+
+    def is_silent(self, since: float, now: float) -> bool:
+        if self.connected:
+            return False
+        return self.last_seen is None or not since <= self.last_seen <= now + CLOCK_TOLERANCE
+
+
+class Table:
+    """Any thread may use it."""
+
+    def __init__(self, contacts: Mapping[str, Contact], stored: Mapping[int, int]) -> None:
+        self._lock = threading.Lock()
+        self._contacts = dict(contacts)
+        #: The number of stored messages, by the hour since the epoch.
+        self._stored = dict(stored)
+        self._connected: set[str] = set()
+
+    def note_neighbor(self, member: str, is_connected: bool, now: int) -> None:
+        with self._lock:
+            contact = self._see(member, now, now)
+            if not is_connected:
+                self._connected.discard(member)
+            elif member not in self._connected:
+                self._connected.add(member)
+                contact.has_returned |= contact.has_connected
+                contact.has_connected = True
+
+    def note_nick(self, member: str, nick: str, now: int) -> None:
+        with self._lock:
+            self._see(member, now, now).nick = nick
+
+    def note_message(self, author: str, session: int | None, sent_at: int, now: int) -> None:
+        """An old message that another keeper hands over does not show that its author is still alive."""
+        with self._lock:
+            contact = self._see(author, min(sent_at, now), now)
+            contact.has_returned |= contact.session not in (None, session)
+            contact.session = session
+            contact.last_message = now
+
+    def count_stored(self, messages: int, now: int) -> None:
+        with self._lock:
+            hour = now // HOUR
+            self._stored = {other: count for other, count in self._stored.items() if abs(hour - other) < HOURS}
+            self._stored[hour] = self._stored.get(hour, 0) + messages
+
+    def stored_by_hour(self, now: int) -> dict[int, int]:
+        """The last :data:`HOURS` hours, the oldest first."""
+        present = now // HOUR
+        with self._lock:
+            return {hour: self._stored.get(hour, 0) for hour in range(present - HOURS + 1, present + 1)}
+
+    def connected(self) -> set[str]:
+        with self._lock:
+            return set(self._connected)
+
+    def contacts(self, now: int) -> dict[str, Contact]:
+        """A copy, in which the connected members were seen just now."""
+        with self._lock:
+            for member in self._connected:
+                self._contacts[member].last_seen = now
+            self._trim()
+            return {member: replace(contact) for member, contact in self._contacts.items()}
+
+    def rows(self, listed: Mapping[str, str | None], now: int) -> list[Row]:
+        """The longest absent first. ``listed`` has the keys on the access list with their names."""
+        connected = self.connected()
+        contacts = self.contacts(now)
+        rows = [Row(key, name, None, False, None, None, False) for key, name in listed.items() if key not in contacts]
+        for member, contact in contacts.items():
+            row = Row(
+                id=member,
+                name=listed.get(member),
+                nick=contact.nick or None,
+                connected=member in connected,
+                last_seen=contact.last_seen,
+                last_message=contact.last_message,
+                came_once=contact.came_once() and member not in listed,
+            )
+            rows.append(row)
+        return sorted(rows, key=lambda row: (row.connected, row.last_seen or 0, row.id))
+
+    def _see(self, member: str, at: int, now: int) -> Contact:
+        # Trimming sorts the table, so it is not done for each new id.
+        if len(self._contacts) >= 2 * MAX_MEMBERS:
+            self._trim()
+
+        contact = self._contacts.setdefault(member, Contact(first_seen=at, last_seen=at))
+        if at > contact.last_seen or contact.last_seen > now + CLOCK_TOLERANCE:
+            contact.last_seen = at
+        return contact
+
+    def _trim(self) -> None:
+        excess = len(self._contacts) - MAX_MEMBERS
+        if excess <= 0:
+            return
+
+        def priority(member: str) -> tuple[bool, int]:
+            contact = self._contacts[member]
+            return not contact.came_once(), contact.last_seen
+
+        for member in sorted(self._contacts.keys() - self._connected, key=priority)[:excess]:
+            del self._contacts[member]

@@ -1,0 +1,1 @@
+"""``dtt keep --page``: the status page."""
