@@ -49,8 +49,6 @@ class Program:
 
     def enter(self, namespace: str) -> int:
         """Moves this process to its host, and returns the process id."""
-        # Linux shares the processor among sessions first. In one session, a busy story would delay the others.
-        os.setsid()
         with open(f"/run/netns/{namespace}") as file:
             if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), CLONE_NEWNET) != 0:
                 raise OSError(ctypes.get_errno(), f"cannot enter {namespace}")

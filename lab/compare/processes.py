@@ -33,10 +33,11 @@ class NoAnswerError(Exception):
 
 @contextlib.contextmanager
 def _service(command: list[str], **environment: str) -> Iterator[str]:
-    """Runs a program that ends with its input, and gives its first line. In its own session it survives Ctrl-C, and cleans up."""
+    """Runs a program that ends with its input, and gives its first line. Its own process group lets it survive Ctrl-C."""
     pipe = subprocess.PIPE
+    # A new session would escape `nice`, since Linux shares the processor among sessions first. Python 3.10 lacks `process_group`.
     with subprocess.Popen(
-        command, stdin=pipe, stdout=pipe, text=True, env=os.environ | environment, start_new_session=True
+        command, stdin=pipe, stdout=pipe, text=True, env=os.environ | environment, preexec_fn=os.setpgrp
     ) as process:
         assert process.stdout is not None
         line = process.stdout.readline()
