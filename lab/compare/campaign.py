@@ -162,12 +162,15 @@ def package_of(name: str) -> Path:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tools/lab/compare", description=__doc__)
-    parser.add_argument("new")
-    parser.add_argument("older", nargs="+")
+    parser.add_argument("new", help="a build: today, last for the last release, a commit, or a folder for PYTHONPATH")
+    parser.add_argument("older", nargs="+", help="the builds to compare it with")
     parser.add_argument("--seeds", type=parse_seeds, default="0..100", help="for example 0..100, or 7,12")
     parser.add_argument("--jobs", type=positive, default=4 * len(os.sched_getaffinity(0)), help="stories at once")
     parser.add_argument("--runs", type=positive, default=1, help="runs on each build, even if they do not differ")
+    parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.check_arguments:
+        return
 
     # Ctrl-C need not wait for the stories: the other processes clean up when their input ends.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
