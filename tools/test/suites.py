@@ -218,6 +218,8 @@ def lacks_linters() -> str | None:
 
 
 def lacks_history() -> str | None:
+    if reason := missing("git"):
+        return reason
     return complaint("git", "cat-file", "-e", "a237211^{commit}") and "it needs: git fetch --unshallow"
 
 
