@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import http.client
 import json
 import random
@@ -11,13 +12,14 @@ import subprocess
 import time
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from conftest import PATIENCE, eventually
 from test_cli_keeper import get, keep, says
 from test_cli_scripts import PATIENT, Shell, ended
 
-from dtt.cli._contacts import file
+from dtt.cli._contacts import file, recorder
 from dtt.cli._contacts.table import Table
 from dtt.cli._page import hosts
 
@@ -145,6 +147,58 @@ def test_a_list_that_cannot_be_saved_stops_no_keeper(shell: Shell, tmp_path: Pat
     shell.ticket_file.unlink()
     says(keeper, "the list of members cannot be saved")
     eventually(lambda: shell.run("status", "--dir", tmp_path, "--members")[0] == 7, "no list is no success")
+
+
+def test_a_read_error_at_the_start_destroys_no_list(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    earlier = Table({}, {})
+    for device in 1, 2:
+        earlier.note_message(key(device), 1, 5, 5)
+    path = tmp_path / "members" / str(topic.id)[:16]
+    path.parent.mkdir()
+    path.write_bytes(file.encode(earlier, NOW))
+
+    with mock.patch("dtt.cli._system.read", side_effect=OSError(errno.EIO, "Input/output error")):
+        contacts = recorder.Recorder(topic, shell.ids[0], tmp_path)
+    for device in 2, 3:
+        visit(contacts.table, device, 8, 9)
+    contacts.close()
+
+    rows = file.decode(path.read_bytes())[0].rows({}, NOW)
+    assert [(int(row.id), row.last_seen, row.last_message) for row in rows] == [(1, 5, 5), (2, 9, 5), (3, 9, None)]
+
+
+def test_an_idle_keeper_saves_its_list_once_an_hour(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    saved_in: list[int] = []
+    minute = 0
+    clock = mock.Mock(monotonic=lambda: 60 * minute, time=lambda: NOW + 60 * minute)
+    with (
+        mock.patch.object(recorder, "time", clock),
+        mock.patch("dtt.cli._files.replace", side_effect=lambda *_: saved_in.append(minute)),
+        contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path)) as contacts,
+    ):
+        for minute in range(100):
+            if minute in (0, 70):
+                contacts.table.note_neighbor(key(minute), True, clock.time())
+            contacts.save_if_due()
+    assert saved_in == [1, 61, 70, 99]
+
+
+def test_messages_are_counted_once_and_without_polling(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    watched = mock.Mock(wraps=topic, id=topic.id)
+
+    def stored() -> int:
+        return sum(contacts.table.stored_by_hour(int(time.time())).values())
+
+    with contextlib.closing(recorder.Recorder(watched, shell.ids[0], tmp_path)) as contacts:
+        topic.broadcast(b"first")
+        eventually(lambda: stored() == 1, "the message counts")
+        watched.stored_after.assert_not_called()
+        for _ in range(20):
+            topic.broadcast(b"just before the stop")
+    eventually(lambda: stored() == 21, "the last messages count")
 
 
 def test_flags_that_need_another(shell: Shell, tmp_path: Path) -> None:

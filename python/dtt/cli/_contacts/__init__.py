@@ -1,1 +1,1 @@
-"""What ``dtt keep`` remembers of its members: the table, its file, and the threads that fill it."""
+"""What ``dtt keep`` remembers of its members: the table, its file, and the thread that fills it."""

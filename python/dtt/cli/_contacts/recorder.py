@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from pathlib import Path
 
@@ -17,35 +18,45 @@ from dtt.cli._contacts.table import Row, Table
 #: The subfolder of a keeper's folder that has a file for each topic.
 FOLDER = "members"
 
-#: How often the log's new messages are read, and how often the table is saved, in seconds.
-READ_INTERVAL, SAVE_INTERVAL = 1, 60
+#: How often a table with new contacts is saved, in seconds.
+SAVE_INTERVAL = 60
+
+#: How often the table is saved while members only stay connected, in seconds. An idle keeper lets its disk rest.
+IDLE_SAVE_INTERVAL = 3600
+
+#: The most events in one batch, so that the table also changes while messages arrive without a break.
+MAX_BATCH = 4096
 
 #: The pause after a batch of events, in seconds. Without it, each message would wake a thread.
 EVENT_PAUSE = 0.01
 
-#: How long a keeper that stops waits for each thread, in seconds. The disk may hang.
+#: How long a keeper that stops waits for the thread, in seconds. The disk may hang.
 STOP_WAIT = 2
 
 
 class Recorder:
-    """Has to be made right after the join, since only a topic's first subscriber gets the earlier events."""
+    """Has to be made right after the join, since it does not learn of neighbors that have already left."""
 
     def __init__(self, topic: blocking.Topic, own_id: dtt.NodeId, folder: Path) -> None:
         self.topic = topic
         self._own_id = own_id
         self._path = folder / FOLDER / str(topic.id)[:16]
         self._cursor = topic._native.cursor_at_join()
-        self._events = topic.events()
+        # Unlike a live subscriber, this one also gets the uploads from outboxes.
+        self._events = topic.events(after=self._cursor)
         self._saved = b""
         self._saved_at = time.monotonic()
+        self._saved_changes = 0
         self._has_warned = False
-        self.table = self._load()
+        self._is_loaded = False
+        self.table = Table({}, {})
+        try:
+            self._load()
+        except OSError as error:
+            _options.tell(f"the list of members in {_files.shown(self._path)} cannot be read: {error.strerror}")
 
-        self._stopped = threading.Event()
-        tasks = (self._follow_events, self._follow_log)
-        self._threads = [threading.Thread(target=task, name="dtt-contacts", daemon=True) for task in tasks]
-        for thread in self._threads:
-            thread.start()
+        self._thread = threading.Thread(target=self._follow, name="dtt-contacts", daemon=True)
+        self._thread.start()
 
     def rows(self, now: int) -> list[Row]:
         """The members, without this keeper and without removed keys."""
@@ -59,31 +70,38 @@ class Recorder:
         return [row for row in self.table.rows(listed, now) if row.id not in omitted]
 
     def save_if_due(self) -> None:
-        if time.monotonic() - self._saved_at >= SAVE_INTERVAL:
+        is_idle = self._is_loaded and self.table.changes == self._saved_changes
+        if time.monotonic() - self._saved_at >= (IDLE_SAVE_INTERVAL if is_idle else SAVE_INTERVAL):
             self._save()
 
     def close(self) -> None:
         """Comes before the topic closes, so that its last messages can still be read."""
-        self._stopped.set()
         self._events.close()
-        for thread in self._threads:
-            thread.join(STOP_WAIT)
+        self._thread.join(STOP_WAIT)
         self._save()
 
-    def _follow_events(self) -> None:
-        with contextlib.suppress(dtt.DttError):
+    def _follow(self) -> None:
+        # The health check reports a closed topic and a failing log.
+        with contextlib.suppress(dtt.DttError, OSError):
             for first in self._events:
-                self._note(first)
-                while (event := self._events.get_nowait()) is not None:
-                    self._note(event)
+                self._note_batch(self._batch(first))
                 time.sleep(EVENT_PAUSE)
+
+            # Closing the subscriber has dropped the messages in its queue.
+            with self.topic.stored_after(self._cursor) as rest:
+                self._note_batch(rest)
         self._set_neighbors(set())
+
+    def _batch(self, first: dtt.Event) -> Iterator[dtt.Event]:
+        """An event, and those that already wait behind it."""
+        yield first
+        for _ in range(MAX_BATCH - 1):
+            if (event := self._events.get_nowait()) is None:
+                return
+            yield event
 
     def _note(self, event: dtt.Event) -> None:
         match event:
-            case dtt.Received():
-                # The log has it, and also the uploads from outboxes, which a live subscriber does not get.
-                pass
             case dtt.NeighborUp() | dtt.NeighborDown():
                 self.table.note_neighbor(str(event.peer), isinstance(event, dtt.NeighborUp), int(time.time()))
             case dtt.MemberJoined() | dtt.MemberChanged():
@@ -97,25 +115,17 @@ class Recorder:
         for member in neighbors ^ self.table.connected():
             self.table.note_neighbor(member, member in neighbors, int(time.time()))
 
-    def _follow_log(self) -> None:
-        is_last = False
-        while not is_last:
-            is_last = self._stopped.wait(READ_INTERVAL)
-            # The health check reports a closed topic and a failing log.
-            with contextlib.suppress(dtt.DttError, OSError):
-                self._read_log()
-
-    def _read_log(self) -> None:
-        start = self._cursor
+    def _note_batch(self, events: Iterable[dtt.Event]) -> None:
         count = 0
         newest: dict[tuple[dtt.NodeId | None, int | None], datetime | None] = {}
-        with self.topic.stored_after(start) as entries:
-            for entry in entries:
-                # A log that no longer knows the cursor begins anew.
-                if isinstance(entry, dtt.Received) and (cursor := entry.cursor or 0) > start:
-                    self._cursor = cursor
-                    count += 1
-                    newest[entry.author, entry.session] = entry.sent_at
+        for event in events:
+            if not isinstance(event, dtt.Received):
+                self._note(event)
+            # A repaired message comes again, and a log that no longer knows the cursor begins anew.
+            elif (cursor := event.cursor or 0) > self._cursor:
+                self._cursor = cursor
+                count += 1
+                newest[event.author, event.session] = event.sent_at
 
         now = int(time.time())
         if count:
@@ -125,32 +135,37 @@ class Recorder:
                 sent = now if sent_at is None else int(sent_at.timestamp())
                 self.table.note_message(str(author), session, sent, now)
 
-    def _load(self) -> Table:
+    def _load(self) -> None:
         try:
             self._saved = _system.read(str(self._path), file.MAX_BYTES)
         except FileNotFoundError:
             pass
-        except (OSError, ValueError) as error:
+        except ValueError as error:
             _options.tell(f"the list of members in {_files.shown(self._path)} is ignored: {error}")
 
         table, damaged = file.decode(self._saved)
         if damaged:
             _options.tell(f"damaged lines in the list of members {_files.shown(self._path)} are ignored: {damaged}")
-        return table
+        self.table.add_earlier(table)
+        self._is_loaded = True
 
     def _save(self) -> None:
         self._saved_at = time.monotonic()
-        content = file.encode(self.table, int(time.time()))
-        if content == self._saved:
-            return
-
+        changes = self.table.changes
         try:
-            self._path.parent.mkdir(mode=0o700, exist_ok=True)
-            _files.replace(self._path, content, 0o600)
+            # A file that could not be read at the start may be intact, and must not lose its members.
+            if not self._is_loaded:
+                self._load()
+
+            content = file.encode(self.table, int(time.time()))
+            if content != self._saved:
+                self._path.parent.mkdir(mode=0o700, exist_ok=True)
+                _files.replace(self._path, content, 0o600)
         except OSError as error:
             if not self._has_warned:
                 _options.tell(f"the list of members cannot be saved in {_files.shown(self._path)}: {error.strerror}")
             self._has_warned = True
         else:
             self._saved = content
+            self._saved_changes = changes
             self._has_warned = False

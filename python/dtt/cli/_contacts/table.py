@@ -60,6 +60,23 @@ class Table:
         #: The number of stored messages, by the hour since the epoch.
         self._stored = dict(stored)
         self._connected: set[str] = set()
+        #: Grows with each contact and each count of messages, but not while members only stay connected.
+        self.changes = 0
+
+    def add_earlier(self, earlier: Table) -> None:
+        """Takes over the table of the keeper's earlier runs, which no other thread may use."""
+        with self._lock:
+            for hour, count in earlier._stored.items():
+                self._stored[hour] = self._stored.get(hour, 0) + count
+
+            for member, old in earlier._contacts.items():
+                contact = self._contacts.setdefault(member, old)
+                if contact is not old:
+                    contact.first_seen = old.first_seen
+                    contact.last_seen = max(contact.last_seen, old.last_seen)
+                    contact.last_message = contact.last_message or old.last_message
+                    contact.nick = contact.nick or old.nick
+                    contact.has_returned = True
 
     def note_neighbor(self, member: str, is_connected: bool, now: int) -> None:
         with self._lock:
@@ -85,6 +102,7 @@ class Table:
 
     def count_stored(self, messages: int, now: int) -> None:
         with self._lock:
+            self.changes += 1
             hour = now // HOUR
             self._stored = {other: count for other, count in self._stored.items() if abs(hour - other) < HOURS}
             self._stored[hour] = self._stored.get(hour, 0) + messages
@@ -126,6 +144,8 @@ class Table:
         return sorted(rows, key=lambda row: (row.connected, row.last_seen or 0, row.id))
 
     def _see(self, member: str, at: int, now: int) -> Contact:
+        self.changes += 1
+
         # Trimming sorts the table, so it is not done for each new id.
         if len(self._contacts) >= 2 * MAX_MEMBERS:
             self._trim()
