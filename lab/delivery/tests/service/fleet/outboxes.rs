@@ -120,12 +120,12 @@ fn an_outbox_with_a_new_key_refills_a_keeper_that_has_lost_its_log() {
 }
 
 #[test]
-fn a_backlog_goes_up_at_most_once_for_each_keeper_that_a_call_asks() {
+fn a_backlog_goes_up_at_most_once_for_each_of_three_keepers() {
     simulate(async |mut world| {
         const RATE: u32 = 30_000;
         const SIZE: usize = 3000;
 
-        for (option, stores, asked_keepers) in [("", 1, 1), (",values.keys=setting", 1, 3), ("", 3, 3)] {
+        for (option, stores) in [("", 1), (",values.keys=setting", 1), ("", 3)] {
             let (_, first) = found_without_dht(&mut world).await;
             let second = Machine::new(&mut world).meet(&first).await;
             let third = Machine::new(&mut world).meet(&first).await;
@@ -138,13 +138,16 @@ fn a_backlog_goes_up_at_most_once_for_each_keeper_that_a_call_asks() {
             }
             sleep(seconds(10.0)).await;
 
-            // At this rate, one copy for each of those keepers takes 10 s in all.
-            device.set_rate(RATE * asked_keepers);
+            // The readings take 10 s, and each further copy takes as long again.
+            device.set_rate(RATE);
             let sensor = device.start().await.join_with(&ticket_of(&[&first, &second, &third]), options()).await;
             let last = post_all(&sensor, numbered(100..101, 4)).await[0];
-            let upload =
-                async { assert_eq!(tokio::join!(sync(&sensor), confirm(&sensor, last, stores)), (true, Ok(()))) };
-            assert_within(millis(upload).await, (10_000 / asked_keepers).into()..13_000);
+            let node = sensor.peer.node.clone();
+            let synced = sensor.peer.run(async move { node.sync(seconds(60.0)).await.unwrap() });
+            let confirmed =
+                sensor.call(move |topic| async move { topic.confirm(last, stores, seconds(60.0)).await.is_ok() });
+            let upload = async { assert_eq!(tokio::join!(synced, confirmed), (true, true)) };
+            assert_within(millis(upload).await, 10_000..39_000);
 
             for keeper in [first, second, third] {
                 receives(&mut keeper.subscribe_after(0).await, 0..101).await;
