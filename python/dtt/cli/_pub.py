@@ -240,6 +240,7 @@ class _Sender:
                 assert message is not None, "only topics of version 1 give no id"
             except dtt.TimeoutError:
                 if time.monotonic() >= deadline:
+                    self.tell_backlog(host)
                     raise
         self._receipts.expect(message)
         if host.echo is not None:
