@@ -6,10 +6,12 @@ import contextlib
 import errno
 import http.client
 import json
+import os
 import random
 import re
 import subprocess
 import time
+from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -19,13 +21,17 @@ from conftest import PATIENCE, eventually
 from test_cli_keeper import get, keep, says
 from test_cli_scripts import PATIENT, Shell, ended
 
-from dtt.cli._contacts import file, recorder
+import dtt
+from dtt import blocking
+from dtt.cli import _pub
+from dtt.cli._contacts import file, listing, live, recorder
 from dtt.cli._contacts.table import Table
-from dtt.cli._page import hosts
+from dtt.cli._page import hosts, render
 
 ONE_WAY = "a holder would be a further member"
 NOW = 1_800_000_000
 NICK = "<img src=x onerror=alert(1)>"
+MEMBER = b'["member", "%064x", 1, 2, 3, 4, true, false, "nick"]\n' % 1
 
 
 def key(number: int) -> str:
@@ -77,21 +83,48 @@ def test_the_chart_has_the_last_24_hours() -> None:
     assert list(table.stored_by_hour(NOW).values()) == [5, *22 * [0], 3]
 
 
-def test_random_damage_to_a_line_costs_no_other() -> None:
-    intact = f'["member", "{key(1)}", 1, 2, 3, 4, true, false, "nick"]\n'.encode()
-    for content in intact, intact.decode().replace("\n", "\r\n").encode("utf-16"):
-        assert file.encode(file.decode(content)[0], NOW) == intact
+def test_the_file_may_come_from_notepad() -> None:
+    for content in MEMBER, MEMBER.decode().replace("\n", "\r\n").encode("utf-16"):
+        assert file.encode(file.decode(content)[0], NOW) == MEMBER
 
+
+def fuzzed_line(chance: random.Random) -> bytes:
+    """A line of either kind, with wrong fields and wrong bytes."""
+    odd: list[Any] = [None, True, -1, 0, 0.5, 32_503_679_999, 32_503_680_000, 10**400, float("nan"), [], {}]
+    odd += ["", "\ud800", "\x1b[2J\t\n\u2028", NICK, key(2) + "\n", "member", "stored"]
+    pieces = [b"", b"-", b"9" * 5000, b"[" * 2000, b"\xff", b"\0", b"1e999", b'"', b",", b"\n", chance.randbytes(3)]
+
+    fields = json.loads(chance.choice([MEMBER.replace(b"000", b"aaa"), b'["stored", %d, 7]' % (NOW // 3600)]))
+    for _ in range(chance.randrange(3)):
+        fields[chance.randrange(len(fields))] = chance.choice(odd)
+    line = bytearray(json.dumps(fields).encode())
+    for _ in range(chance.randrange(3)):
+        place = chance.randrange(len(line))
+        line[place : place + chance.randrange(4)] = chance.choice(pieces)
+    return bytes(line)
+
+
+def test_cycles_of_fuzzed_lines_are_refused_or_can_be_shown_and_saved() -> None:
     chance = random.Random(1)
-    pieces = [b"", b"null", b"-", b"9" * 30, b"[" * 2000, b"\xff", b"\\ud800", b"1e999", b'"', b",", b"<", b"\n"]
-    for _ in range(2000):
-        line = bytearray(intact.replace(b"000", b"aaa"))
-        at = chance.randrange(len(line))
-        line[at : at + chance.randrange(4)] = chance.choice(pieces)
-        table, _ = file.decode(intact + line)
-        assert file.encode(table, NOW).startswith(intact)
-        for row in table.rows({}, NOW):
-            assert row.id.isalnum() and time.gmtime(row.last_seen).tm_year < 3000
+    outcomes = set()
+    for _ in range(200 * int(os.environ.get("DTT_CYCLES", "20"))):
+        line = fuzzed_line(chance)
+        file.decode(chance.choice([b"", b"\xff\xfe", b"\xfe\xff", b"\xef\xbb\xbf"]) + line)
+
+        table, damaged = file.decode(MEMBER + line)
+        saved = file.encode(table, NOW)
+        assert MEMBER in saved, "damage to one line costs no other"
+        again, damaged_again = file.decode(saved)
+        assert (file.encode(again, NOW), damaged_again) == (saved, 0)
+
+        rows = table.rows({}, NOW)
+        for row in rows:
+            assert type(row.last_seen) is int, line
+            assert re.fullmatch(rb"([^\0-\x1f]+\t){4}[^\0-\x1f]+", listing._line("topic", row, NOW).encode()), line
+            assert str(listing._as_json(row)["last_seen"]) < "3000"
+            assert "<img" not in render._member(row, NOW)
+        outcomes.add((len(rows), b"stored" in saved, damaged))
+    assert outcomes >= {(2, False, 0), (1, True, 0), (1, False, 1)}
 
 
 def test_the_hosts_that_may_read_the_page() -> None:
@@ -185,20 +218,127 @@ def test_an_idle_keeper_saves_its_list_once_an_hour(shell: Shell, tmp_path: Path
     assert saved_in == [1, 61, 70, 99]
 
 
-def test_messages_are_counted_once_and_without_polling(shell: Shell, tmp_path: Path) -> None:
+class Watched:
+    """A recorder that can use only the public API, and the contents that it has taken from the log."""
+
+    def __init__(self, shell: Shell, topic: blocking.Topic, folder: Path) -> None:
+        self.read: list[bytes] = []
+        self.topic = topic
+        public = [name for name in dir(topic) if not name.startswith("_")]
+        self.calls = mock.Mock(public, wraps=topic, id=topic.id)
+        self.calls.stored_after.side_effect = self._stored_after
+        type(self.calls).neighbors = property(lambda _: topic.neighbors)
+        self.recorder = recorder.Recorder(self.calls, shell.ids[-1], folder)
+        shell.stack.callback(self.recorder.close)
+
+    @contextlib.contextmanager
+    def _stored_after(self, cursor: int) -> Generator[Iterator[dtt.Event], None, None]:
+        with self.topic.stored_after(cursor) as entries:
+            yield map(self._note, entries)
+
+    def _note(self, entry: dtt.Event) -> dtt.Event:
+        if isinstance(entry, dtt.Received):
+            self.read.append(entry.content)
+        return entry
+
+    def stored(self) -> int:
+        return sum(self.recorder.table.stored_by_hour(int(time.time())).values())
+
+    def poll(self) -> int:
+        self.recorder.read_log_if_due(self.topic.stats().stored_bytes)
+        return self.stored()
+
+    def authors(self) -> set[str]:
+        return {row.id for row in self.recorder.rows(int(time.time())) if row.last_message}
+
+
+def publish(author: blocking.Topic, numbers: range) -> None:
+    sent = [author.post(b"%d" % number) for number in numbers]
+    author.confirm(sent[-1], 1, PATIENCE)
+
+
+def met(shell: Shell, folder: Path, options: str) -> tuple[blocking.Topic, blocking.Topic]:
+    """An author, and a keeper that has stored a first message of it."""
+    author = shell.member()
+    keeper = shell.member(log=folder / "log", config=shell.testnet.node_config().with_options(options).topics)
+    with keeper.events(PATIENCE) as events:
+        # Until the two have met, a message counts as replayed.
+        while True:
+            publish(author, range(1))
+            if not next(event for event in events if isinstance(event, dtt.Received)).replayed:
+                return author, keeper
+
+
+def test_new_messages_are_not_read_back_from_the_log(shell: Shell, tmp_path: Path) -> None:
+    author, keeper = met(shell, tmp_path, "event_capacity=1024")
+    watched = Watched(shell, keeper, tmp_path)
+    publish(author, range(20))
+    author.broadcast_neighbors(b"not stored")
+    publish(author, range(20, 40))
+    eventually(lambda: watched.recorder._listener._span.count >= 40, "the events have come")
+    assert (watched.authors(), watched.read) == ({str(shell.ids[0])}, [])
+
+    with mock.patch.object(recorder, "READ_INTERVAL", 0):
+        watched.poll()
+    eventually(lambda: watched.stored() == 40, "the messages count")
+
+    publish(author, range(40, 50))
+    eventually(lambda: watched.recorder._listener._span.count == 10, "the last events have come")
+    watched.recorder.close()
+    eventually(lambda: watched.stored() == 50, "the last messages count")
+    assert watched.read == [b"0", b"39", b"49"]
+    watched.calls.events.assert_called_once_with()
+
+
+def test_an_old_message_between_new_ones_is_noted(shell: Shell, tmp_path: Path) -> None:
+    with blocking.Node(shell.testnet.node_config()) as node:
+        old = node.join(shell.ticket, log=tmp_path / "outbox").post(b"old")
+    author, keeper = met(shell, tmp_path, "delivery.recent=0s")
+    watched = Watched(shell, keeper, tmp_path)
+
+    publish(author, range(5))
+    with blocking.Node(shell.testnet.node_config().with_options("delivery.publish_only=true")) as node:
+        with node.join(shell.ticket, log=tmp_path / "outbox"):
+            assert node.sync(PATIENCE)
+    publish(author, range(5, 10))
+    keeper.broadcast(b"own")
+
+    with mock.patch.object(recorder, "READ_INTERVAL", 0):
+        eventually(lambda: watched.poll() == 12, "each message counts once")
+    assert watched.authors() == {str(shell.ids[0]), str(old.author)}
+
+
+def test_a_full_queue_loses_no_message(shell: Shell, tmp_path: Path) -> None:
+    author, keeper = met(shell, tmp_path, "event_capacity=4")
+    watched = Watched(shell, keeper, tmp_path)
+    publish(author, range(1))
+    eventually(lambda: bool(watched.authors()), "the first message has come")
+    with watched.recorder._listener._lock:
+        publish(author, range(1, 40))
+        eventually(lambda: keeper.stats().lagged > 0, "the queue is full")
+    watched.recorder.close()
+    eventually(lambda: watched.stored() == 40, "each message counts once")
+
+
+def test_the_list_is_current_during_a_pause(shell: Shell, tmp_path: Path) -> None:
+    author, keeper = met(shell, tmp_path, "event_capacity=1024")
+    with mock.patch.multiple(live, MIN_PAUSE=3600, MAX_PAUSE=3600):
+        watched = Watched(shell, keeper, tmp_path)
+        eventually(lambda: watched.recorder._listener._is_pausing, "the pause has begun")
+        publish(author, range(1))
+        eventually(lambda: bool(watched.authors()), "the message is noted")
+
+
+def test_a_log_of_unchanged_size_is_read_once_a_minute(shell: Shell, tmp_path: Path) -> None:
     topic = shell.member(log=tmp_path / "log")
-    watched = mock.Mock(wraps=topic, id=topic.id)
-
-    def stored() -> int:
-        return sum(contacts.table.stored_by_hour(int(time.time())).values())
-
-    with contextlib.closing(recorder.Recorder(watched, shell.ids[0], tmp_path)) as contacts:
-        topic.broadcast(b"first")
-        eventually(lambda: stored() == 1, "the message counts")
-        watched.stored_after.assert_not_called()
-        for _ in range(20):
-            topic.broadcast(b"just before the stop")
-    eventually(lambda: stored() == 21, "the last messages count")
+    read_at: list[int] = []
+    second = 0
+    with mock.patch.object(recorder, "time", mock.Mock(monotonic=lambda: second)):
+        contacts = Watched(shell, topic, tmp_path).recorder
+        with mock.patch.object(contacts, "_start_reading", lambda _: read_at.append(second)):
+            for second in range(100):
+                contacts.read_log_if_due(0 if second < 70 else 100)
+    assert read_at == [0, 60, 70]
 
 
 def test_flags_that_need_another(shell: Shell, tmp_path: Path) -> None:
@@ -232,6 +372,16 @@ def test_a_node_without_a_log_shows_its_backlog(shell: Shell, tmp_path: Path) ->
     shell.member(log=tmp_path / "keeper", history=1)
     topic.confirm(sent, 1, PATIENCE)
     assert (topic.stats().unconfirmed_messages, topic.stats().unconfirmed_bytes) == (0, 0)
+
+
+def test_pub_shows_the_backlog_that_keeps_it_from_sending() -> None:
+    host, console = mock.Mock(), mock.Mock()
+    host.topic.broadcast.side_effect = dtt.TimeoutError("the neighbors are too slow")
+    host.topic.stats.return_value = dtt.TopicStats(unconfirmed_messages=32, unconfirmed_bytes=32 << 20)
+    sender = _pub._Sender(_pub.Publish(wait=0.001, stores=1, has_log=True), console, mock.Mock(sent=32))
+    with pytest.raises(dtt.TimeoutError):
+        sender._publish(host, b"one more")
+    assert "32 messages" in str(console.tell.call_args)
 
 
 @pytest.mark.chromium

@@ -184,7 +184,12 @@ class Keeper:
         """Tells the operator and the members of new trouble. Returns False if every topic has refused this key."""
         refusals: list[bool] = []
         for name, entry in self._entries.items():
-            trouble = _health.check(self._served(name, entry), self.node).trouble
+            served = self._served(name, entry)
+            health = _health.check(served, self.node)
+            if served.contacts is not None:
+                served.contacts.read_log_if_due(health.stored_bytes)
+
+            trouble = health.trouble
             if entry.ticket is not None:
                 refusals.append(_health.REMOVED in trouble or isinstance(entry.join_error, dtt.RefusedError))
             if entry.topic is not None:

@@ -32,6 +32,9 @@ HISTORY = 20
 #: has just returned can stall for half a minute.
 BRIDGE_GAP_WAIT = 120
 
+#: A keeper's list of members takes its events in batches. A queue that filled up in between would slow the topic down.
+KEEPER_EVENT_CAPACITY = 65_536
+
 #: The commands that read or store messages. Any other one must confirm none: a publisher would take them for delivered.
 READERS = ("chat", "sub", "keep", "mqtt")
 
@@ -514,6 +517,8 @@ def node(options: argparse.Namespace, state_dir: Path | None = None, topic: obje
     topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
     if options.command == "mqtt":
         topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(gap_wait=BRIDGE_GAP_WAIT))
+    if options.command == "keep":
+        topics = dtt.TopicConfig(event_capacity=KEEPER_EVENT_CAPACITY)
     config = network(options, lan=True, topics=topics)
     if options.command not in READERS:
         config = config.with_options("delivery.publish_only=true")

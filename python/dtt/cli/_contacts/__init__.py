@@ -1,1 +1,1 @@
-"""What ``dtt keep`` remembers of its members: the table, its file, and the thread that fills it."""
+"""What ``dtt keep`` remembers of its members: the table, its file, and the recorder that fills it."""

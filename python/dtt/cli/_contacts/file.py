@@ -60,4 +60,4 @@ def _contact(fields: list[object]) -> Contact | None:
 
 
 def _is_in_range(number: object) -> TypeGuard[int]:
-    return isinstance(number, int) and 0 <= number < _END_OF_TIMES
+    return type(number) is int and 0 <= number < _END_OF_TIMES

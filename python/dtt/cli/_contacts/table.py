@@ -104,7 +104,8 @@ class Table:
         with self._lock:
             self.changes += 1
             hour = now // HOUR
-            self._stored = {other: count for other, count in self._stored.items() if abs(hour - other) < HOURS}
+            if hour not in self._stored:
+                self._stored = {other: count for other, count in self._stored.items() if abs(hour - other) < HOURS}
             self._stored[hour] = self._stored.get(hour, 0) + messages
 
     def stored_by_hour(self, now: int) -> dict[int, int]:
