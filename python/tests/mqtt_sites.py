@@ -39,7 +39,18 @@ class Process:
         return sum(text in line for line in self.lines())
 
     def wait_for(self, text: str) -> None:
-        eventually(lambda: self.popen.poll() is not None or self.count(text) > 0, f"{self._path.name} prints {text}")
+        offset = 0
+
+        def has_printed() -> bool:
+            """Reads only the new lines. Searching megabytes again and again would take the processor from the bridges."""
+            nonlocal offset
+            with self._path.open("rb") as output:
+                output.seek(offset)
+                lines, end, _ = output.read().rpartition(b"\n")
+            offset += len(lines) + len(end)
+            return text in lines.decode(errors="replace")
+
+        eventually(lambda: self.popen.poll() is not None or has_printed(), f"{self._path.name} prints {text}")
         assert self.count(text), self.lines()
 
     def wait(self) -> int:
@@ -112,6 +123,7 @@ class Site:
         # With a lasting port, a restarted bridge finds the others without waiting for the DHT.
         self._udp_port = free_port()
         self.flags = list(flags)
+        self.fence = FENCE
         self.environment = dict(os.environ)
         self.port = sites.reserve_port()
         self.url = f"mqtt://127.0.0.1:{self.port}"
@@ -184,12 +196,12 @@ class Site:
 
     def listen(self, *flags: str, format: str = "%t %p") -> Process:
         """A subscriber to everything, which has printed the retained messages."""
-        command = self._client("mosquitto_sub", "-t", "#", "-t", FENCE, "-F", format, *flags)
+        command = self._client("mosquitto_sub", "-t", "#", "-t", self.fence, "-F", format, *flags)
         listener = self._sites.spawn(f"{self._name}-listener", *command)
 
         def is_subscribed() -> bool:
-            self.publish(FENCE, "")
-            return listener.count(FENCE) > 0
+            self.publish(self.fence, "")
+            return listener.count(self.fence) > 0
 
         eventually(is_subscribed, "mosquitto_sub subscribes")
         return listener
@@ -255,7 +267,9 @@ def heard(listener: Process) -> list[str]:
 
 def assert_all_arrive(listener: Process, name: str, count: int, repeats: int = 0) -> None:
     """The numbers from 0 arrive in order."""
-    listener.wait_for(f"{name} {count - 1}")
+    # One wait for thousands of messages would demand a rate, which a busy machine may not reach.
+    for number in [*range(500, count, 500), count - 1]:
+        listener.wait_for(f"{name} {number}")
     numbers = [int(line.split()[1]) for line in listener.lines() if line.startswith(f"{name} ")]
     assert list(dict.fromkeys(numbers)) == list(range(count))
     assert len(numbers) <= count + repeats

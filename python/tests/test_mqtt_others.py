@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -14,7 +15,8 @@ pytestmark = pytest.mark.mqtt_long
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "dtt"
 RELEASE_9 = CACHE / "released/e4bcf0ad"
-MOCHI = CACHE / "mochi-2.7.9/cmd"
+HIVEMQ_JARS = CACHE / "hivemq"
+HIVEMQ_SOURCES = Path(__file__).parents[2] / "tools/test/hivemq"
 
 
 def release_9() -> dict[str, str]:
@@ -99,39 +101,46 @@ def test_what_release_9_has_refilled_leaves_with_a_new_ticket(sites: Sites) -> N
     home.wait_until_retained({"state": "x"})
 
 
-def test_mochi_mqtt(sites: Sites) -> None:
-    """This broker answers the bridge's messages with the PUBACK code 1, which MQTT does not define."""
-    assert MOCHI.exists(), "run tools/test/install go mochi"
+def test_hivemq(sites: Sites) -> None:
+    """Unlike mosquitto, this broker handles packets in several threads."""
+    assert HIVEMQ_JARS.exists(), "run tools/test/install javac mvn hivemq"
+    folder = shutil.copytree(HIVEMQ_SOURCES, sites.folder / "hivemq")
     home = sites.add("home", "--both", "z/#", "--nick", "home")
     cabin = sites.add("cabin", "--both", "z/#")
+    # HiveMQ disconnects a client that publishes a name with a leading `$`.
+    cabin.fence = "fence"
 
     def replace_broker() -> None:
         cabin.broker.kill()
-        listeners = ["-tcp", f"127.0.0.1:{cabin.port}", "-ws", "127.0.0.1:0", "-info", "127.0.0.1:0"]
-        cabin.broker = sites.spawn("mochi", MOCHI, *listeners)
-        cabin.broker.wait_for("server started")
+        java = ["java", "-XX:TieredStopAtLevel=1", f"-Djava.io.tmpdir={folder}", "-cp", HIVEMQ_JARS / "*"]
+        environment = os.environ | {"MQTT_PORT": str(cabin.port)}
+        cabin.broker = sites.spawn("hivemq", *java, "Broker.java", folder, cwd=folder, env=environment)
+        cabin.broker.wait_for("the broker is running")
 
     replace_broker()
     cabin.retain("z/before", "x")
     start(cabin, home)
     at_home = home.listen()
-    # The broker stalls a subscriber whose window of QoS 1 has been full.
-    at_cabin = cabin.listen("-q", "0")
+    at_cabin = cabin.listen()
     wait_for_state(at_cabin, "dtt/link", "online")
     wait_for_state(at_cabin, "dtt/sites/home", "online")
 
     home.publish_each("z/down", range(100), "-r")
     home.publish("z/toggle", "x", "-q", "0")
     at_cabin.wait_for("z/toggle")
-    cabin.publish_each("z/up", range(10))
+    cabin.publish_each("z/up", range(100))
     assert_all_arrive(at_cabin, "z/down", 100)
-    assert_all_arrive(at_home, "z/up", 10)
+    assert_all_arrive(at_home, "z/up", 100)
     home.wait_until_retained({"z/before": "x", "z/down": "99"})
     assert heard(at_cabin).count("z/toggle x") == 1
     assert not cabin.bridge.count("reconnecting") + cabin.bridge.count("refuses")
     assert cabin.status().returncode == 0
 
+    cabin.bridge.stop()
+    cabin.publish_each("z/queued", range(100))
     cabin.retain("z/before", "")
+    start(cabin)
+    assert_all_arrive(at_home, "z/queued", 100)
     home.wait_until_retained({"z/down": "99"})
     replace_broker()
     cabin.wait_until_retained({"z/down": "99"})

@@ -200,7 +200,7 @@ def lacks_mosquitto() -> str | None:
 
 
 def lacks_mqtt_lab() -> str | None:
-    return lacks_mosquitto() or missing("nft") or lacks_namespaces() or lacks_history()
+    return lacks_mosquitto() or missing("javac", "nft") or lacks_namespaces() or lacks_history()
 
 
 def lacks_lab() -> str | None:
@@ -325,7 +325,7 @@ def languages() -> list[Suite]:
             "mqtt/long",
             "tools/test/python mqtt_long",
             needs=("python/environment", "released/last/build"),
-            tools="go ip mochi mosquitto nft openssl",
+            tools="hivemq ip javac mosquitto mvn nft openssl",
             probe=lacks_mqtt_lab,
         ),
         *in_tiers("kotlin", "tools/test/kotlin", tools="javac mvn unzip", probe=partial(missing, "mvn", "javac")),
