@@ -6,9 +6,13 @@ import shutil
 
 import pytest
 from conftest import eventually
-from mqtt_sites import Sites, content, heard, run_dtt, start, wait_for_repairs
+from mqtt_sites import Process, Sites, content, heard, run_dtt, start, wait_for_repairs, wait_for_state
 
 pytestmark = pytest.mark.mqtt
+
+
+def payloads(listener: Process, name: str) -> list[str]:
+    return [line.removeprefix(f"{name} ") for line in listener.lines() if line.startswith(f"{name} ")]
 
 
 def test_local_edits_of_entering_names_last_until_a_newer_edit(sites: Sites) -> None:
@@ -52,7 +56,9 @@ def test_a_delayed_deletion_does_not_remove_a_newer_local_message(sites: Sites, 
     at_home = home.listen()
     start(home)
     at_home.wait_for("drain")
-    assert heard(at_home)[:-1] == ["sensor home"]
+    wait_for_repairs(sites.member(), home)
+    assert payloads(at_home, "sensor") == ["home", "", "home"]
+    assert home.retained() == {"sensor": "home"}
     assert home.bridge.count("since this site has a newer one: 'sensor'")
 
 
@@ -70,8 +76,55 @@ def test_a_delayed_message_does_not_undo_a_deletion_of_an_earlier_run(sites: Sit
     at_home = home.listen()
     start(cabin, home)
     at_home.wait_for("end")
-    assert not at_home.count("sensor")
+    wait_for_state(at_home, "sensor", "")
+    assert payloads(at_home, "sensor") == ["cabin", ""]
+    assert home.retained() == {}
     cabin.wait_until_retained({})
+
+
+@pytest.mark.parametrize("is_stale", [False, True])
+def test_messages_that_lose_to_a_local_edit_arrive_without_being_retained(sites: Sites, is_stale: bool) -> None:
+    cabin = sites.add("cabin", "--out", "#")
+    home = sites.add("home", "--in", "#", "--max-age", "10min")
+    start(cabin, home)
+    home.bridge.stop()
+    home.retain("level", "home")
+    cabin.retain("level", "lossy", "-q", "0")
+    cabin.publish_each("level", range(50), "-r")
+    cabin.retain("end", "x")
+    cabin.drain()
+
+    at_home = home.listen("--retain-as-published", format="%t %r %p")
+    home.launch("import time\ntime.time = lambda now=time.time: now() + 601" if is_stale else "")
+    at_home.wait_for("end 1 x")
+    if is_stale:
+        assert payloads(at_home, "level") == ["1 home"]
+    else:
+        wait_for_state(at_home, "level", "0 home")
+        remote = [payload for payload in payloads(at_home, "level")[1:] if payload != "0 home"]
+        assert remote == [f"0 {number}" for number in range(50)]
+    assert home.retained() == {"level": "home", "end": "x"}
+
+
+@pytest.mark.parametrize("is_refilled", [False, True])
+def test_a_message_that_no_longer_leaves_does_not_become_newer(sites: Sites, is_refilled: bool) -> None:
+    cabin, home = sites.pair()
+    home.retain("mode", "older")
+    cabin.wait_until_retained({"mode": "older"})
+    home.bridge.stop()
+    cabin.retain("mode", "newer")
+    cabin.drain()
+    cabin.bridge.stop()
+
+    if is_refilled:
+        home.empty_broker()
+    home.flags = ["--in", "#"]
+    start(home)
+    home.wait_until_retained({"mode": "older"})
+    at_home = home.listen()
+    start(cabin)
+    at_home.wait_for("drain")
+    assert home.retained() == {"mode": "newer"}
 
 
 def test_of_stale_retained_messages_only_the_latest_arrives(sites: Sites) -> None:

@@ -35,8 +35,8 @@ class Pending:
     """A message on its way to the broker."""
 
     message: Message
-    objection: Callable[[Mirror], str | None] | None = None
-    """Gives a reason to drop the message. It is asked right before each attempt, which may follow a long outage."""
+    revise: Callable[[Mirror], Message | None] | None = None
+    """Gives what to publish, if anything, with the same name and QoS. It is asked anew right before each attempt."""
     is_marked: bool = True
     disconnects: int = 0
 
@@ -169,8 +169,8 @@ class Broker:
         in_flight: deque[tuple[int, Pending]] = deque()
         encoded: list[bytes] = []
         try:
-            # An objection to a retained message needs the latest local edits.
-            if any(pending.objection and pending.message.retain for pending in queue):
+            # The revision of a retained message needs the latest local edits.
+            if any(pending.revise and pending.message.retain for pending in queue):
                 link.observer.round_trip()
 
             while queue and len(in_flight) < window:
@@ -202,12 +202,13 @@ class Broker:
         if message.is_expired():
             self._site.drop("in", "an expired message is dropped", names.shown(message.name))
             return None
-        if pending.objection is not None and (objection := pending.objection(link.mirror)) is not None:
-            self._site.drop("in", objection, names.shown(message.name))
+
+        revised = message if pending.revise is None else pending.revise(link.mirror)
+        if revised is None:
             return None
 
         try:
-            return link.session.encode(message, pending.is_marked)
+            return link.session.encode(revised, pending.is_marked)
         except Oversized as error:
             self._note_refusal(message.name, error)
             return None

@@ -10,8 +10,8 @@ import dtt
 from dtt.cli._mqtt import names
 from dtt.cli._mqtt.broker import POLL_INTERVAL, Broker, Pending
 from dtt.cli._mqtt.connection import WINDOW
-from dtt.cli._mqtt.message import Message, decode
-from dtt.cli._mqtt.mirror import Mirror
+from dtt.cli._mqtt.message import decode
+from dtt.cli._mqtt.outdated import Outdated
 from dtt.cli._mqtt.progress import Progress
 from dtt.cli._mqtt.site import Site
 
@@ -32,6 +32,7 @@ class Inbound:
         self._cursor = site.state.cursor
         self._events = site.topic.events(after=self._cursor)
         self._progress = progress
+        self._outdated = Outdated(site)
         self._saved_at = time.monotonic()
         #: The Unix time at which the last catch-up began, and how many messages have come that were sent before it.
         self._backlog_end = 0.0
@@ -124,6 +125,7 @@ class Inbound:
             self._progress.save_attempt(at_most_once)
 
         self._broker.publish(each.pending for each in entering)
+        self._broker.publish(self._outdated.take_corrections())
         self._save(cursor)
         self._progress.note(each.event for each in entering)
 
@@ -161,43 +163,4 @@ class Inbound:
 
         if event.late:
             site.warnings.add("a missing message has come late, maybe out of order", names.shown(message.name))
-        return Pending(message, functools.partial(self._objection, message, sent_at))
-
-    def _objection(self, message: Message, sent_at: float, mirror: Mirror) -> str | None:
-        max_age = self._site.settings.max_age
-        is_stale = max_age is not None and sent_at + max_age < time.time()
-        if is_stale and (not message.retain or self._is_replaced(message, sent_at)):
-            return "a message older than --max-age is dropped"
-        if message.retain and self._loses_to_local_edit(message, sent_at, mirror):
-            return "a retained message is dropped, since this site has a newer one"
-        return None
-
-    def _is_replaced(self, message: Message, sent_at: float) -> bool:
-        table = self._site.table
-        if table.fetched_at < sent_at and self._site.topic.is_joined:
-            table.fetch()
-
-        # A message's own value is written before the message, so a later value belongs to another one.
-        value = table.value(message.name)
-        if value is None or value.sent_at.timestamp() < sent_at:
-            return False
-        if value.sent_at.timestamp() > sent_at:
-            return True
-
-        latest = table.latest(message.name)
-        return latest is not None and latest.message.fingerprint != message.fingerprint
-
-    def _loses_to_local_edit(self, message: Message, sent_at: float, mirror: Mirror) -> bool:
-        site = self._site
-        retained = mirror.get(message.name)
-        if retained is not None:
-            if retained.edited_at is None:
-                return False
-            site.warn_of_conflict(message.name)
-            if retained.local is None or not site.state.was_sent(retained.local):
-                return retained.edited_at >= sent_at
-
-        # Once the local edit is in the table, the table decides, so that all sites choose the same winner. The
-        # table also has the deletions from before this connection, which the broker cannot show.
-        value = site.table.value(message.name)
-        return value is not None and value.author == site.node.id and value.sent_at.timestamp() >= sent_at
+        return Pending(message, functools.partial(self._outdated.revise, message, sent_at))

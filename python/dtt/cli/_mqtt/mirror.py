@@ -18,8 +18,14 @@ class Retained:
     fingerprint: str
     edited_at: float | None
     """If a client of this site has published it: the Unix time at which the bridge first saw it."""
-    local: Message | None
-    """The message, if a client of this site has published it and it may leave the site."""
+    message: Message | None
+    """None if only an earlier connection has seen the content."""
+    may_leave: bool = False
+
+    @property
+    def local(self) -> Message | None:
+        """The message, if a client of this site has published it and it may leave the site."""
+        return self.message if self.may_leave else None
 
 
 class Mirror:
@@ -47,7 +53,9 @@ class Mirror:
         """Adds the local edits of earlier connections that the broker could not show, such as deletions."""
         with self._lock:
             for name, (fingerprint, edited_at) in self._site.state.edits.items():
-                if not is_complete or fingerprint == deletion(name).fingerprint:
+                if fingerprint == deletion(name).fingerprint:
+                    self._retained.setdefault(name, Retained(fingerprint, edited_at, deletion(name)))
+                elif not is_complete and not names.is_selected(self._site.settings.outbound, name):
                     self._retained.setdefault(name, Retained(fingerprint, edited_at, None))
             self._is_fetching = False
             self.is_complete = is_complete
@@ -98,8 +106,10 @@ class Mirror:
             state.held.set(name, True)
 
         retained = self._classify(publication)
-        stays_here = retained.edited_at is not None and retained.local is None
-        state.edits.set(name, [retained.fingerprint, retained.edited_at] if stays_here else None)
+        # A message that leaves needs its time too, since the next run may have other filters.
+        is_leaving_deletion = retained.may_leave and not publication.message.payload
+        keeps_time = retained.edited_at is not None and not is_leaving_deletion
+        state.edits.set(name, [retained.fingerprint, retained.edited_at] if keeps_time else None)
         with self._lock:
             self._retained[name] = retained
             self._changed.add(name)
@@ -112,13 +122,17 @@ class Mirror:
         # Release 9 marked this site's own messages too when it refilled the broker.
         is_old_refill = self._is_fetching and may_leave and site.state.was_sent_only_elsewhere(message)
         if publication.mark is not None and not is_old_refill:
-            return Retained(publication.mark, None, None)
-        if may_leave:
-            return Retained(message.fingerprint, time.time(), message)
+            return Retained(publication.mark, None, message)
 
         fingerprint, edited_at = site.state.edits.get(message.name, (None, None))
-        if not self._is_fetching or fingerprint != message.fingerprint:
+        is_known = self._is_fetching and fingerprint == message.fingerprint
+        if may_leave:
+            # A message that has yet to leave becomes a new edit by leaving.
+            has_left = is_known and site.state.was_sent(message)
+            return Retained(message.fingerprint, edited_at if has_left else time.time(), message, may_leave=True)
+
+        if not is_known:
             # An edit is newer than the value that this site has, even if the clock of that value's author is ahead.
             known = site.table.value(message.name)
             edited_at = max(time.time(), 0 if known is None else known.sent_at.timestamp())
-        return Retained(message.fingerprint, edited_at, None)
+        return Retained(message.fingerprint, edited_at, message)

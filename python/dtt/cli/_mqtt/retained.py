@@ -139,7 +139,9 @@ class Reconciler:
         if edit is None or not self._may_write(link, edit, retained):
             return None
         if not edit.message.is_expired():
-            is_own = edit.author == site.node.id and site.state.was_sent(edit.message)
+            # Without the mark, a message that no longer leaves would pass for a new local edit.
+            may_leave = names.is_selected(site.settings.outbound, name)
+            is_own = may_leave and edit.author == site.node.id and site.state.was_sent(edit.message)
             return Repair(Direction.BACK_TO_BROKER if is_own else Direction.TO_BROKER, edit.message, edit, retained)
 
         # The expired message has replaced an earlier one, which this broker may still have.

@@ -119,7 +119,7 @@ class State:
 
         # These notes describe the broker, so they belong to no topic either.
         self.session = self._load_notes("", "session")
-        #: The fingerprint and the time of each local edit whose name does not leave the site.
+        #: The fingerprint and the time of each local edit, except the deletions that leave the site.
         self.edits = self._load_notes("", "edits")
         #: The names of ``--no-refill`` that the broker has retained at some time.
         self.held = self._load_notes("", "held")
