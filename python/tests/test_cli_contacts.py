@@ -10,6 +10,7 @@ import os
 import random
 import re
 import subprocess
+import threading
 import time
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -229,6 +230,7 @@ class Watched:
         self.calls.stored_after.side_effect = self._stored_after
         type(self.calls).neighbors = property(lambda _: topic.neighbors)
         self.recorder = recorder.Recorder(self.calls, shell.ids[-1], folder)
+        shell.stack.enter_context(mock.patch.object(recorder, "STOP_WAIT", PATIENCE))
         shell.stack.callback(self.recorder.close)
 
     @contextlib.contextmanager
@@ -318,6 +320,27 @@ def test_a_full_queue_loses_no_message(shell: Shell, tmp_path: Path) -> None:
         eventually(lambda: keeper.stats().lagged > 0, "the queue is full")
     watched.recorder.close()
     eventually(lambda: watched.stored() == 40, "each message counts once")
+
+
+def test_new_messages_count_although_the_disk_hangs_at_the_stop(shell: Shell, tmp_path: Path) -> None:
+    author, keeper = met(shell, tmp_path, "event_capacity=1024")
+    watched = Watched(shell, keeper, tmp_path)
+    disk_works = threading.Event()
+    shell.stack.callback(disk_works.set)
+    watched.calls.stored_after.side_effect = lambda cursor: disk_works.wait() and keeper.stored_after(cursor)
+
+    with mock.patch.multiple(recorder, READ_INTERVAL=0, STOP_WAIT=0):
+        for _ in range(2):
+            publish(author, range(5))
+            eventually(lambda: watched.recorder._listener._span.count == 5, "the events have come")
+            watched.poll()
+            eventually(lambda: watched.calls.stored_after.called, "the reading hangs")
+        watched.recorder.close()
+    assert watched.stored() == 10
+
+    disk_works.set()
+    watched.recorder.close()
+    assert watched.stored() == 10, "the late reading counts nothing again"
 
 
 def test_the_list_is_current_during_a_pause(shell: Shell, tmp_path: Path) -> None:

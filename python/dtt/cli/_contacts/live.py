@@ -36,6 +36,8 @@ class Span:
     first: tuple[Session, int | None] | None = None
     last: tuple[Session, int | None] | None = None
     sessions: set[Session] = field(default_factory=set[Session])
+    is_taken: bool = False
+    """Whether the log's reader has begun to count them."""
 
 
 def identify(message: dtt.Received) -> tuple[Session, int | None]:

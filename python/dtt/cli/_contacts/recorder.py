@@ -96,7 +96,9 @@ class Recorder:
     def close(self) -> None:
         """Comes before the topic closes, so that its last messages can still be read."""
         self._listener.close()
-        self._start_reading(self._listener.take_span(), Span()).join(STOP_WAIT)
+        last = self._listener.take_span()
+        self._start_reading(last, Span()).join(STOP_WAIT)
+        self._log.close(last)
         self._save()
 
     def _start_reading(self, *spans: Span) -> threading.Thread:

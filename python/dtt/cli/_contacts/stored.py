@@ -7,6 +7,7 @@ log that provably holds only messages which have come as events.
 
 from __future__ import annotations
 
+import threading
 import time
 
 import dtt
@@ -27,8 +28,38 @@ class LogReader:
         #: the next span may begin before the cursor.
         self._is_at_end_of_span = False
 
+        #: Guards the two fields below.
+        self._lock = threading.Lock()
+        #: How many messages of the span that is being read have not been counted yet, at least.
+        self._uncounted = 0
+        self._is_closed = False
+
     def advance(self, span: Span) -> None:
         """Goes on to the span's last message. If the span is empty, it goes on to the end of the log."""
+        with self._lock:
+            span.is_taken = True
+            self._uncounted = span.count
+        try:
+            self._pass(span)
+        finally:
+            with self._lock:
+                self._uncounted = 0
+
+    def close(self, last: Span) -> None:
+        """Ends the counting. If a slow disk holds the reading up, the messages that have come as events still count."""
+        with self._lock:
+            unread = max(self._uncounted, 0) + (0 if last.is_taken else last.count)
+            if unread and not self._is_closed:
+                self._table.count_stored(unread, int(time.time()))
+            self._is_closed = True
+
+    def _count(self, messages: int) -> None:
+        with self._lock:
+            self._uncounted -= messages
+            if not self._is_closed:
+                self._table.count_stored(messages, int(time.time()))
+
+    def _pass(self, span: Span) -> None:
         if span.count and self._is_at_end_of_span and self._skip(span, span.count):
             return
 
@@ -50,7 +81,7 @@ class LogReader:
 
                 self._cursor = entry.cursor
                 self._is_at_end_of_span = identify(entry) == span.last
-                self._table.count_stored(1, int(time.time()))
+                self._count(1)
                 session = (entry.author, entry.session)
                 if session not in span.sessions and entry.author != self._own_id:
                     note_message(self._table, session, entry.sent_at)
@@ -68,5 +99,5 @@ class LogReader:
 
         self._cursor = expected
         self._is_at_end_of_span = True
-        self._table.count_stored(rest, int(time.time()))
+        self._count(rest)
         return True
