@@ -3,6 +3,7 @@ package dtt
 import com.sun.jna.JNIEnv
 import com.sun.jna.Library
 import com.sun.jna.NativeLibrary
+import com.sun.jna.Platform
 import java.util.concurrent.atomic.AtomicReference
 import java.util.function.Consumer
 
@@ -27,7 +28,12 @@ public object Android {
     @Synchronized
     internal fun install() {
         val context = given.getAndSet(null) ?: return
-        callWithObject("dtt", "dtt_android_context", context)
+        try {
+            callWithObject("dtt", "dtt_android_context", context)
+        } catch (missing: UnsatisfiedLinkError) {
+            // A local unit test on Robolectric has a context, but uses the library for the developer's computer, which takes none.
+            if (Platform.isAndroid()) throw missing
+        }
         if (network == null) network = watchNetwork(context)
     }
 

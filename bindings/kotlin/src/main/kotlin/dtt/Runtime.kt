@@ -2,7 +2,6 @@ package dtt
 
 import com.sun.jna.CallbackThreadInitializer
 import com.sun.jna.Native
-import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.withContext
 
 /**
@@ -15,10 +14,16 @@ private val attachOnce: Unit by lazy {
 }
 
 /**
+ * A program may block all threads of `Dispatchers.IO`, even while they wait for [prepare]. And a call from Java begins on its caller's
+ * thread with [javaThreads] as its dispatcher, so `withContext` changes the thread only for another dispatcher.
+ */
+private val loader = javaThreads.limitedParallelism(1)
+
+/**
  * Loads the native library, unless it is loaded. Every suspending call that can be a program's first call begins with this one.
  * Loading takes hundreds of milliseconds, and on Android the caller is usually on the main thread.
  */
-internal suspend fun prepare(): Unit = withContext(Dispatchers.IO) {
+internal suspend fun prepare(): Unit = withContext(loader) {
     // Any call loads the library, and lets JNA analyze the structures that all calls use.
     libraryVersion()
     attachOnce

@@ -1,6 +1,11 @@
 package dtt
 
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.IO_PARALLELISM_PROPERTY_NAME
+import kotlinx.coroutines.async
 import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.withTimeout
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNotEquals
 import org.junit.jupiter.api.Test
@@ -9,6 +14,7 @@ import java.nio.file.Path
 import java.time.Instant
 import java.util.Properties
 import java.util.concurrent.ConcurrentLinkedQueue
+import kotlin.time.Duration.Companion.minutes
 
 /** The generated code reads this property when it loads the native library. */
 private const val LIBRARY_NAME = "uniffi.component.dtt.libraryOverride"
@@ -25,12 +31,43 @@ class LoadingTest {
 
     @Test
     fun `no suspending call loads the library on the calling thread`() {
-        for (call in listOf("spawn", "start", "ofSecret")) succeeds(FirstCall::class.java, call)
+        for (call in listOf("spawn", "spawn from Java", "start", "ofSecret")) succeeds(FirstCall::class.java, call)
     }
 
     @Test
     fun `records and errors need no native library`() {
         succeeds(WithoutLibrary::class.java)
+    }
+
+    @Test
+    fun `a node starts while the program blocks all threads of the IO dispatcher`() {
+        succeeds(BlockedDispatcher::class.java)
+    }
+
+    @Test
+    fun `a node starts outside Android although it has a context, as on Robolectric`() {
+        succeeds(WithContext::class.java)
+    }
+}
+
+private fun startAndClose() = runBlocking {
+    Testnet.start(2).use { Node.spawn(it.nodeConfig()).closeAndWait() }
+}
+
+internal object BlockedDispatcher {
+    @JvmStatic
+    fun main(arguments: Array<String>) {
+        System.setProperty(IO_PARALLELISM_PROPERTY_NAME, "1")
+        val worker = CoroutineScope(Dispatchers.IO).async { startAndClose() }
+        runBlocking { withTimeout(2.minutes) { worker.await() } }
+    }
+}
+
+internal object WithContext {
+    @JvmStatic
+    fun main(arguments: Array<String>) {
+        Android.use(Any())
+        startAndClose()
     }
 }
 
@@ -58,6 +95,7 @@ internal object FirstCall {
         runBlocking {
             when (arguments[0]) {
                 "spawn" -> Node.spawn(offline).closeAndWait()
+                "spawn from Java" -> future { Node.spawn(offline) }.join().closeAndWait()
                 "start" -> Testnet.start(2).close()
                 else -> Ticket.ofSecret("name", "secret")
             }
