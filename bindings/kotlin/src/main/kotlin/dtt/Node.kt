@@ -143,7 +143,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         timeout: Duration? = null,
         config: TopicConfig? = null,
         rotation: SecretRotation? = null,
-    ): Topic = native { Topic(raw.joinId(topic, secret, options(timeout, config, rotation, null, null), null), topics) }
+    ): Topic = native { opened(raw.joinId(topic, secret, options(timeout, config, rotation, null, null), null), false, null) }
 
     /** How the node reaches a peer now, such as a neighbor. Null if it has no connection to it. */
     @Throws(DttException::class)
@@ -249,7 +249,14 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
             topic.destroy()
             throw error
         }
-        return Topic(topic, topics)
+        topics[topic.id()] = topic
+        return Topic(topic, this)
+    }
+
+    /** Stops keeping a topic open. A later join of the same topic is not affected. */
+    @JvmSynthetic
+    internal fun forget(topic: RawTopic) {
+        topics.remove(topic.id(), topic)
     }
 
     public companion object {

@@ -17,15 +17,11 @@ import kotlin.time.Duration.Companion.seconds
  */
 public class Topic internal constructor(
     private val raw: RawTopic,
-    /** The open topics of the node. */
-    private val open: MutableMap<TopicId, RawTopic>,
+    /** Null once the topic is closed. Android's network changes reach only a [Node] that something refers to. */
+    @Volatile private var node: Node?,
 ) : TopicForJava(), AutoCloseable {
     /** The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it. */
     public val id: TopicId = raw.id()
-
-    init {
-        open[id] = raw
-    }
 
     /** The version of the protocol that the topic speaks: `V2` by default. */
     public val protocol: ProtocolVersion = raw.protocol()
@@ -504,7 +500,7 @@ public class Topic internal constructor(
      * @throws DttException if the disk has refused the rest of the log; the topic is closed all the same
      */
     public suspend fun closeAndWait() {
-        open.remove(id, raw)
+        releaseNode()
         native { raw.close(null) }
     }
 
@@ -517,7 +513,12 @@ public class Topic internal constructor(
      * There are two functions, because `use` calls [AutoCloseable.close], which cannot suspend.
      */
     override fun close() {
-        open.remove(id, raw)
+        releaseNode()
         raw.beginClose()
+    }
+
+    private fun releaseNode() {
+        node?.forget(raw)
+        node = null
     }
 }
