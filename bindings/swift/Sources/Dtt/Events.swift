@@ -17,7 +17,7 @@ public final class Events: AsyncSequence, @unchecked Sendable {
     private let raw: RawEvents?
     // Guards the four properties below.
     private let lock = NSLock()
-    /// Keeps the topic's node followed by `followLifecycle`, until the queue ends.
+    /// Keeps the topic's node followed by `followLifecycle`, until the queue or the topic is closed.
     private var topic: Topic?
     private var taken: [Event] = []
     private var next = 0
@@ -40,7 +40,8 @@ public final class Events: AsyncSequence, @unchecked Sendable {
             if let event = take() { return event }
             do {
                 if try await !native({ try await raw.ready(cancel: $0) }) {
-                    lock.withLock { topic = nil }
+                    // A reader of stored entries also ends on an open topic, and still keeps that topic open.
+                    lock.withLock { if topic?.state == nil { topic = nil } }
                     return take()
                 }
             } catch is CancellationError {
