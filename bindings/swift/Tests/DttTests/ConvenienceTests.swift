@@ -37,6 +37,12 @@ import Testing
         #expect(try JSONDecoder().decode([NodeId].self, from: json) == [ada])
     }
 
+    @Test func anIdThatAnAppStoredAsAnObjectIsDecoded() throws {
+        let stored = try JSONEncoder().encode(["hex": ada.hex])
+        #expect(try JSONDecoder().decode(NodeId.self, from: stored) == ada)
+        #expect(throws: DecodingError.self) { try JSONDecoder().decode(NodeId.self, from: Data("{}".utf8)) }
+    }
+
     @Test func aTopicTakesItsOwnOptionsAsText() async throws {
         let changed = try TopicConfig(eventCapacity: 7).withOptions("delivery.history=20")
         #expect(changed == TopicConfig(eventCapacity: 7, delivery: DeliveryConfig(history: 20)))
