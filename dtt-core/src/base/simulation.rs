@@ -63,6 +63,8 @@ pub trait Host: Debug + Send + Sync {
     fn list(&self, folder: &FilePath) -> Vec<PathBuf>;
     /// How long the next piece of work on the disk takes.
     fn disk_latency(&self) -> Duration;
+    /// A piece of work on the disk sleeps for so long.
+    fn sleep(&self, _time: Duration) {}
 
     /// The value of one of the `LIMITS`.
     fn limit(&self, _name: &'static str, default: usize) -> usize {

@@ -19,3 +19,6 @@ pub(super) const PARTIAL_DOWNLOAD_TTL: Duration = Duration::from_secs(7 * 24 * 3
 /// A rebuild that lacks room fills the disk before it fails. So the next one waits this many times as long as it took, up to a limit.
 pub(super) const REBUILD_BACKOFF_FACTOR: u32 = 100;
 pub(super) const MAX_REBUILD_BACKOFF: Duration = Duration::from_secs(600);
+/// The pauses between the reads of an unreadable page. A disk that fails for less than their sum loses nothing.
+pub(super) const READ_BACKOFF: [Duration; 3] =
+    [Duration::from_millis(250), Duration::from_millis(750), Duration::from_secs(4)];

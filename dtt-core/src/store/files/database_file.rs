@@ -136,6 +136,12 @@ impl DatabaseFile {
             return Err(io::Error::other("no page of it can be read"));
         }
 
+        // Waiting for each page of a worn disk would take hours. A rebuild tries all of them again before it replaces the file.
+        let is_first_failure = self.unreadable.lock().unpoisoned().is_empty();
+        if is_first_failure && sectors::read_after_pauses(self.backend(), offset, out) {
+            return Ok(true);
+        }
+
         self.unreadable.lock().unpoisoned().extend(unreadable);
         Ok(false)
     }

@@ -138,7 +138,8 @@ pub(super) fn read_content(
 
     let file = open_existing(path).or(Err(error))?;
     let mut bytes = vec![0; file.len()? as usize];
-    let is_whole = sectors::read(&file, 0, &mut bytes, check_disk)?.is_empty();
+    let unreadable = sectors::read(&file, 0, &mut bytes, check_disk)?;
+    let is_whole = unreadable.is_empty() || sectors::read_after_pauses(&file, 0, &mut bytes);
     if !is_whole {
         bytes[0] = 0;
     }

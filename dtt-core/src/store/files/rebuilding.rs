@@ -20,7 +20,7 @@ use super::{
     disk,
     error::{Result, StoreError},
     integrity::Integrity,
-    salvage::{RECORDS_DAMAGED, Salvage, redo_path},
+    salvage::{METADATA_DAMAGED, RECORDS_DAMAGED, Salvage, redo_path},
     schema::{
         self, COPIES, ENTRIES, Kind, METADATA, PIECES, RECORDS, Record, RowChange, SESSIONS, TOPICS, TopicNumber,
         format,
@@ -306,7 +306,7 @@ impl<'a> Original<'a> {
             }
             // It had the topic's reports of earlier losses.
             if damaged.contains(METADATA.name()) {
-                salvage(copier, &topic, &Salvage::Loss("its table of metadata was damaged".to_owned()))?;
+                salvage(copier, &topic, &Salvage::Loss(METADATA_DAMAGED.to_owned()))?;
             }
         }
         Ok(())

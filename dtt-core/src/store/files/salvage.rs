@@ -16,6 +16,9 @@ use crate::store::formats::{
 /// The reason of a [`Salvage::Loss`] that may concern values.
 pub(crate) const RECORDS_DAMAGED: &str = "its table of values and records was damaged";
 
+/// The reason of a [`Salvage::Loss`] that may concern the record of a topic's last commit.
+pub(crate) const METADATA_DAMAGED: &str = "its table of metadata was damaged";
+
 /// A finding for one topic.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Salvage {

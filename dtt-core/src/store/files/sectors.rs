@@ -1,10 +1,10 @@
 //! Tells an unreadable sector from a passing error, and from a disk that is gone. Every call blocks.
 
-use std::io;
+use std::{io, time::Duration};
 
 use redb::StorageBackend;
 
-use crate::store::formats::pages::PAGE_SIZE;
+use crate::store::{formats::pages::PAGE_SIZE, timers};
 
 const ATTEMPTS: usize = 3;
 
@@ -42,4 +42,28 @@ pub(super) fn read(
         }
     }
     Ok(unreadable)
+}
+
+/// Gives a disk time to recover after [`read`] has found unreadable pages. Returns whether the whole range could be read then.
+///
+/// A loose cable or a network file system can fail some reads for a moment, while writes succeed. Only time tells that from a bad sector.
+pub(super) fn read_after_pauses(file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> bool {
+    // A read that fails may leave anything in its buffer.
+    let mut bytes = vec![0; out.len()];
+    for pause in timers::READ_BACKOFF {
+        sleep(pause);
+        if file.read(offset, &mut bytes).is_ok() {
+            out.copy_from_slice(&bytes);
+            return true;
+        }
+    }
+    false
+}
+
+fn sleep(time: Duration) {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = crate::base::task::simulated() {
+        return host.sleep(time);
+    }
+    std::thread::sleep(time);
 }

@@ -19,7 +19,7 @@ use crate::{
         files::{
             error::{Result, StoreError},
             file::File,
-            salvage::{RECORDS_DAMAGED, Salvage},
+            salvage::{METADATA_DAMAGED, RECORDS_DAMAGED, Salvage},
             schema::{Changes, Kind, Record},
             snapshot::OnMismatch,
             tables::Tables,
@@ -126,7 +126,7 @@ impl Recovery<'_> {
             }
         }
 
-        if losses.iter().any(|reason| reason == RECORDS_DAMAGED) {
+        if self.may_have_lost_values(&losses)? {
             log.lock().verify_unconfirmed_values();
         }
         journals.push(own);
@@ -176,6 +176,18 @@ impl Recovery<'_> {
         log.lock().assert_invariants();
         debug_assert!(log.status.borrow().on_disk <= journal.last, "recovery takes no cursor back");
         Ok(())
+    }
+
+    /// Each commit of a value writes the record of progress too. So a log without that record has had no values to lose.
+    fn may_have_lost_values(&self, losses: &[String]) -> Result<bool> {
+        let has_loss = |wanted: &str| losses.iter().any(|reason| reason == wanted);
+        if !has_loss(RECORDS_DAMAGED) {
+            return Ok(false);
+        }
+
+        let file = &self.log.file;
+        let progress = file.with_rebuild(|tables| tables.record(&file.topic, Record::Progress))?;
+        Ok(progress.is_some() || has_loss(METADATA_DAMAGED))
     }
 
     /// Returns whether a message was new. If it `follows_loss`, the gap before it precedes it.

@@ -64,6 +64,8 @@ pub(crate) struct Disk {
 pub(crate) enum Outage {
     /// So many more reads fail.
     Reads(usize),
+    /// Reads of this byte of any file fail, until a process has slept for so long in a blocking call. Writes succeed.
+    Byte(u64, Duration),
     /// All reads, writes and flushes fail.
     Gone,
 }
@@ -231,8 +233,16 @@ impl Disk {
         self.history.push((Instant::now(), Record::Damage(inode, change)));
     }
 
-    pub(super) fn fails_read(&mut self, offset: u64) -> bool {
+    /// Virtual time stands still during a blocking call, so only the outage notices that call's sleep.
+    pub(super) fn note_sleep(&mut self, time: Duration) {
+        if let Some(Outage::Byte(_, left)) = &mut self.outage {
+            *left = left.saturating_sub(time);
+        }
+    }
+
+    pub(super) fn fails_read(&mut self, offset: u64, length: usize) -> bool {
         match &mut self.outage {
+            Some(Outage::Byte(at, left)) => !left.is_zero() && (offset..offset + length as u64).contains(at),
             _ if offset == 0 => false,
             None | Some(Outage::Reads(0)) => false,
             Some(Outage::Reads(left)) => {

@@ -75,7 +75,7 @@ impl StorageBackend for Handle {
         disk.reads += 1;
 
         let sectors = offset as usize / SECTOR * SECTOR..offset as usize + out.len();
-        if disk.file(self.inode).unreadable.range(sectors).next().is_some() || disk.fails_read(offset) {
+        if disk.file(self.inode).unreadable.range(sectors).next().is_some() || disk.fails_read(offset, out.len()) {
             return Err(io_error());
         }
         let bytes = disk.file(self.inode).cached.get(offset as usize..offset as usize + out.len());

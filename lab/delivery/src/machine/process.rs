@@ -248,6 +248,10 @@ impl Host for Process {
         lock(&self.disk).paths().filter(|path| path.parent() == Some(folder)).cloned().collect()
     }
 
+    fn sleep(&self, time: Duration) {
+        lock(&self.disk).note_sleep(time);
+    }
+
     fn limit(&self, name: &'static str, default: usize) -> usize {
         lock(&self.network.state).limits.get(name).copied().unwrap_or(default)
     }

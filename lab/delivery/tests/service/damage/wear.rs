@@ -114,6 +114,59 @@ fn a_passing_error_or_a_disk_that_is_gone_causes_no_rebuild_and_no_loss() {
 }
 
 #[test]
+fn a_page_counts_as_lost_only_if_it_is_unreadable_for_more_than_5_s() {
+    simulate(async |mut world| {
+        let (machine, ticket) = only_copy(&mut world).await;
+
+        for (time, is_lost) in [(0.2, false), (5.0, false), (5.1, true)] {
+            let page = pages_of(&machine, "entries")[3] as u64;
+            let keeper = alone(&machine, &ticket).await;
+            lock(&machine.disk).outage = Some(Outage::Byte(page, seconds(time)));
+            let has_all = stored(&keeper).await.len() as u32 == COUNT;
+            lock(&machine.disk).outage = None;
+
+            assert_eq!((has_all, rebuilds(&machine) > 0), (!is_lost, is_lost), "{time}");
+            keeper.exit().await;
+        }
+    });
+}
+
+#[test]
+fn a_join_after_a_kill_waits_for_a_side_file_that_is_unreadable_for_a_moment() {
+    simulate(async |mut world| {
+        let (machine, ticket) = only_copy(&mut world).await;
+        let keeper = alone(&machine, &ticket).await;
+        for number in COUNT..COUNT + 3 {
+            keeper.publish(numbered(number..number + 1, 500)).await;
+            sleep(seconds(1.0)).await;
+        }
+        keeper.kill();
+
+        lock(&machine.disk).outage = Some(Outage::Byte(2000, seconds(0.2)));
+        let keeper = alone(&machine, &ticket).await;
+        assert_eq!((stored(&keeper).await.len() as u32, keeper.topic.stats().stored_damaged), (COUNT + 3, 0));
+    });
+}
+
+#[test]
+fn damage_before_the_first_message_or_value_is_no_loss() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let server = Machine::new(&mut world);
+        let ticket = Ticket::managed(machine.id());
+        let owner = machine.start().await.join_with(&ticket, with_options(OUTBOX)).await;
+        let id = server.id();
+        owner.call(move |topic| async move { topic.grant(&[id], Role::Writer).await }).await.unwrap();
+        owner.exit().await;
+        zero(&machine, pages_of(&machine, "records")[0]);
+
+        let owner = machine.start().await.join_with(&ticket, with_options(OUTBOX)).await;
+        let _keeper = server.meet(&owner).await;
+        assert_eq!((sync_outcome(&owner).await, rebuilds(&machine)), (SyncOutcome::Complete, 1));
+    });
+}
+
+#[test]
 fn an_unreadable_end_of_a_redo_log_is_reported() {
     simulate(async |mut world| {
         let (machine, ticket) = only_copy(&mut world).await;
