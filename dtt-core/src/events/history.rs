@@ -1,7 +1,8 @@
 //! A subscriber's queue while it holds a history. It is bounded by bytes, and drops nothing within that bound.
 //!
 //! The node asks only for as much of the history as there is [room](History::room) for. That room is in memory, or in a log that is far from
-//! its limits. The queue keeps only the ids of the messages in the log, and `delivery/history.rs` reads them back.
+//! its limits. The queue keeps only the ids of the messages in the log, and `delivery/history.rs` reads them back. The queue of
+//! a cursor is filled from the log anyway, so that queue needs no ids.
 
 use std::{
     collections::VecDeque,
@@ -134,9 +135,19 @@ impl Deferred {
     }
 }
 
+/// Where the events of a queue come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// The topic pushes each event as it arrives.
+    Live,
+    /// A task reads the log, and waits while the queue is full.
+    Cursor,
+}
+
 #[derive(Debug)]
 pub(super) struct History {
     limits: HistoryLimits,
+    source: Source,
     /// The option `event_capacity`.
     capacity: usize,
     /// Whether `HistoryEnd` has been queued.
@@ -156,9 +167,10 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn new(limits: HistoryLimits, capacity: usize) -> Self {
+    pub(super) fn new(limits: HistoryLimits, capacity: usize, source: Source) -> Self {
         Self {
             limits,
+            source,
             capacity,
             has_ended: false,
             deferred: VecDeque::new(),
@@ -175,7 +187,7 @@ impl History {
     /// Returns whether it has taken the event, which then does not go into memory.
     pub(super) fn defer(&mut self, event: &Event, queued: Queued) -> bool {
         self.has_ended |= *event == Event::HistoryEnd;
-        let Some(log) = self.limits.log.get() else { return false };
+        let Some(log) = self.limits.log.get().filter(|_| self.source == Source::Live) else { return false };
         let fits_into_memory = queued.bytes < READ_AHEAD || self.fills_to_capacity(queued);
         if fits_into_memory && !self.has_deferred() {
             return false;
@@ -226,6 +238,11 @@ impl History {
     fn is_log_safe(&self, queued: Queued) -> bool {
         let unread = u32::try_from(queued.events as u64 + self.deferred_events()).unwrap_or(u32::MAX);
         self.limits.log.get().is_some_and(|log| log.keeps_all(STALL_TIMEOUT * unread, self.limits.max_bytes / 2))
+    }
+
+    /// Whether the queue of a cursor takes events beyond its capacity, because the log may trim them before the reader gets there.
+    pub(super) fn reads_ahead(&self, queued: Queued) -> bool {
+        self.is_fetching() && queued.bytes < self.limits.max_bytes / 2 && !self.is_log_safe(queued)
     }
 
     pub(super) fn has_log(&self) -> bool {

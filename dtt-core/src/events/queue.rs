@@ -13,7 +13,7 @@ use futures_util::Stream;
 use super::{
     coalescing::{coalesce, describes_state},
     event::Event,
-    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits, Queued},
+    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits, Queued, Source},
     message::Gap,
 };
 use crate::base::{sync::Unpoisoned, time::Instant};
@@ -227,7 +227,8 @@ impl Queue {
     pub(crate) async fn wait_for_capacity(&self, events: usize) -> bool {
         std::future::poll_fn(|cx| {
             let mut state = self.lock();
-            if state.closed || state.events.is_empty() || state.events.len() + events <= self.capacity {
+            let fits = state.events.is_empty() || state.events.len() + events <= self.capacity;
+            if state.closed || fits || state.reads_ahead() {
                 return Poll::Ready(!state.closed);
             }
             state.writer = Some(cx.waker().clone());
@@ -286,9 +287,9 @@ impl Queue {
 
 /// See [`History`].
 impl Queue {
-    pub(super) fn begin_history(&self, limits: HistoryLimits) {
+    pub(super) fn begin_history(&self, limits: HistoryLimits, source: Source) {
         if self.filter.is_none() {
-            self.lock().history = Some(History::new(limits, self.capacity).into());
+            self.lock().history = Some(History::new(limits, self.capacity, source).into());
         }
     }
 
@@ -306,6 +307,8 @@ impl Queue {
     /// `None` if the queue holds no history.
     pub(super) fn history_room(&self, others_wait: bool, now: Instant) -> Option<usize> {
         let mut state = self.lock();
+        state.resume_reading_ahead();
+
         let queued = state.memory();
         Some(state.history.as_mut()?.room(queued, others_wait, now))
     }
@@ -341,6 +344,20 @@ impl State {
     fn memory(&self) -> Queued {
         let events = self.events.len();
         Queued { bytes: self.bytes + events * EVENT_OVERHEAD, events, is_claimed: !self.unclaimed }
+    }
+
+    fn reads_ahead(&self) -> bool {
+        self.history.as_ref().is_some_and(|history| history.reads_ahead(self.memory()))
+    }
+
+    /// Wakes the task that fills the queue of a cursor, if that task need not wait for an empty queue.
+    fn resume_reading_ahead(&mut self) {
+        if self.writer.is_some()
+            && self.reads_ahead()
+            && let Some(writer) = self.writer.take()
+        {
+            writer.wake();
+        }
     }
 
     fn push_back(&mut self, event: Event) {
@@ -391,6 +408,7 @@ impl State {
         if let Some(history) = &mut self.history {
             history.note_read(queued);
         }
+        self.resume_reading_ahead();
 
         if self.events.is_empty() {
             self.keeps_up = true;

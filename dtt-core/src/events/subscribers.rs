@@ -1,12 +1,12 @@
 //! A topic's subscribers, and the state that a new one begins with.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use tokio::sync::{Notify, watch};
 
 use super::{
     event::Event,
-    history::{HistoryLimits, HistoryLog},
+    history::{HistoryLimits, HistoryLog, Source},
     queue::Queue,
 };
 use crate::{
@@ -30,6 +30,8 @@ pub(crate) struct Subscribers {
 #[derive(Debug)]
 struct Inner {
     subscribers: Vec<Arc<Queue>>,
+    /// The queues of the cursors that read the history. The log fills them.
+    cursors: Vec<Weak<Queue>>,
     /// Whether the history that the program asked for is over.
     has_history: bool,
     /// Events that were missed by subscribers that are gone.
@@ -53,7 +55,7 @@ impl Subscribers {
         membership: Arc<Membership>,
         duplicate_key: Option<DuplicateKey>,
     ) -> Self {
-        let inner = Mutex::new(Inner { subscribers: Vec::new(), has_history: false, lagged: 0 });
+        let inner = Mutex::new(Inner { subscribers: Vec::new(), cursors: Vec::new(), has_history: false, lagged: 0 });
         Self {
             inner,
             status: watch::Sender::new(Status::Open(TopicState::LookingUp)),
@@ -80,6 +82,18 @@ impl Subscribers {
         self.fill(Queue::unclaimed(self.capacity))
     }
 
+    /// A new queue for a subscriber with a cursor. The history is fetched at that subscriber's pace too.
+    pub(crate) fn cursor_queue(&self) -> Arc<Queue> {
+        let queue = Queue::new(self.capacity);
+        let mut inner = self.lock();
+        if let Some(limits) = self.history.clone().filter(|_| !inner.has_history) {
+            queue.begin_history(limits, Source::Cursor);
+            inner.cursors.retain(|queue| queue.strong_count() > 0);
+            inner.cursors.push(Arc::downgrade(&queue));
+        }
+        queue
+    }
+
     fn fill(&self, queue: Arc<Queue>) -> Arc<Queue> {
         let mut inner = self.lock();
         inner.remove_dropped();
@@ -92,7 +106,7 @@ impl Subscribers {
                 events.extend(self.is_key_in_use().then_some(Event::KeyInUse));
                 queue.push(&events);
                 if let Some(limits) = self.history.clone().filter(|_| !inner.has_history) {
-                    queue.begin_history(limits);
+                    queue.begin_history(limits, Source::Live);
                 }
                 inner.subscribers.push(queue.clone());
             }
@@ -135,8 +149,9 @@ impl Subscribers {
 
         let others_wait = is_sync_waiting || inner.subscribers.iter().any(|queue| queue.awaits_history());
         let now = Instant::now();
+        let queues = inner.subscribers.iter().cloned().chain(inner.cursors.iter().filter_map(Weak::upgrade));
         // Each one is asked, so that the times of several stalled readers run side by side.
-        inner.subscribers.iter().filter_map(|queue| queue.history_room(others_wait, now)).min()
+        queues.filter_map(|queue| queue.history_room(others_wait, now)).min()
     }
 
     /// Lets the queues leave unread messages of a history in this log.

@@ -125,6 +125,34 @@ fn a_steady_reader_gets_a_history_that_its_log_cannot_keep() {
 }
 
 #[test]
+fn a_steady_reader_with_a_cursor_gets_a_history_that_neither_its_log_nor_its_queue_can_keep() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 150, 100_000).await;
+        for limit in ["log.size=1MB", "log.keep=20s"] {
+            let options = with_options(&format!("{WITH_LOG},{limit},event_capacity=10,delivery.max_payload=100kB"));
+            let reader = world.peer().await.meet_with(&keeper, options).await;
+            let mut events = reader.subscribe_after(0).await;
+            for expected in 0..150 {
+                assert_eq!(number(&next_message(&mut events).await), expected);
+                sleep(seconds(4.9)).await;
+            }
+            reader.exit().await;
+        }
+    });
+}
+
+#[test]
+fn a_resting_reader_with_a_cursor_lets_a_small_log_fill() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 150, 100_000).await;
+        let reader = world.peer().await.meet_with(&keeper, with_options(&format!("{WITH_LOG},log.size=1MB"))).await;
+        let _events = reader.subscribe_after(0).await;
+        assert!(sync(&reader).await);
+        assert_eq!(reader.topic.stats().received, 150);
+    });
+}
+
+#[test]
 fn a_resting_reader_lets_a_small_log_fill_and_misses_only_what_exceeds_its_queue() {
     simulate(async |mut world| {
         let keeper = keeper_of(&mut world, COUNT, SIZE).await;
