@@ -123,15 +123,16 @@ impl Responder {
         receive: RecvStream,
         unproven: OwnedSemaphorePermit,
     ) -> Result<(), StreamError> {
+        // The first frames are small, but may wait behind the bulk data of the peer's other streams.
         let mut frames = frames(receive, MAX_REQUEST);
-        let header = Header::try_from(&read_frame(&mut frames, timers::FRAME_TIMEOUT).await?[..])
+        let header = Header::try_from(&read_frame(&mut frames, timers::BULK_FRAME_TIMEOUT).await?[..])
             .or(Err(StreamError::Malformed))?;
         let topic = (self.find_topic)(&header, &self.proofs).ok_or(StreamError::Unauthenticated)?;
         let open = self.open_requests(&topic.handlers);
         let _permit = open.capacity.try_acquire().or(Err(StreamError::Refused("too many open requests")))?;
         drop(unproven);
 
-        let request = read_frame(&mut frames, timers::FRAME_TIMEOUT).await?;
+        let request = read_frame(&mut frames, timers::BULK_FRAME_TIMEOUT).await?;
         if let Some(admission) = topic.auth.admission_of(&request) {
             admission.check(self.peer).await?;
             *stream = stream.take().map(|send| admission.guard(self.peer, send, &mut frames));

@@ -36,7 +36,9 @@ pub(crate) async fn open_stream(
     }
 
     let (mut send, receive) = timeout(limit, connection.open_bi()).await?.ok_or(StreamError::ConnectionLost)?;
-    timeout(timers::FRAME_TIMEOUT, send.write_all(&[framed(&header), framed(request)].concat())).await??;
+    // On a saturated link, a new stream waits behind all others. A caller that waits long for the stream waits as long for that turn.
+    let write_limit = limit.max(timers::FRAME_TIMEOUT);
+    timeout(write_limit, send.write_all(&[framed(&header), framed(request)].concat())).await??;
 
     let mut frames = frames(receive, max_frame);
     if let Some(admission) = admission {

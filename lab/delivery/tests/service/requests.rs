@@ -406,3 +406,22 @@ fn a_request_is_not_lost_while_a_join_times_out() {
         }
     });
 }
+
+#[test]
+fn a_request_waits_for_its_turn_on_a_saturated_link() {
+    simulate(async |mut world| {
+        let machine = crate::script::Machine::new(&mut world);
+        let server = world.peer().await.join(&Ticket::random()).await;
+        let caller = machine.start().await.meet(&server).await;
+        server.serve(|request| async move { request.answer("done").unwrap() });
+        sleep(seconds(10.0)).await;
+
+        machine.set_rate(2000);
+        let large = join_all((0..40).map(|_| caller.ask(server.id(), vec![0; 1000])));
+        sleep(seconds(1.0)).await;
+        caller.ask(server.id(), vec![0]).await.unwrap();
+        for response in large.await {
+            response.unwrap();
+        }
+    });
+}
