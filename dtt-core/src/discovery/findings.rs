@@ -60,13 +60,13 @@ pub(crate) struct Contact {
     pub(crate) has_left: bool,
 }
 
-/// What delivery tells discovery in return: an entry of the directory of keepers.
+/// What delivery tells discovery in return: an entry of the directory of keepers, or a leaf's host that is a keeper without one.
 #[derive(Debug, Clone)]
 pub(crate) struct KnownKeeper {
     pub(crate) id: PeerId,
     /// In the encoding of gossip.
     pub(crate) address: Vec<u8>,
-    /// The Unix time of its advertisement, in milliseconds.
+    /// The Unix time of its advertisement, in milliseconds. It is 0 if there is none.
     pub(crate) version: u64,
     /// Whether a member has failed to dial it.
     pub(crate) is_suspected: bool,

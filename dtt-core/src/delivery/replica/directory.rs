@@ -159,6 +159,10 @@ impl Directory {
         self.entries.iter().filter(move |entry| entry.advertisement.keeper != own)
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        self.entries.len() >= MAX_KEEPERS
+    }
+
     /// Whether so many entries count as alive that an unlisted keeper keeps quiet, once the directory is full.
     pub(super) fn has_enough_keepers(&self) -> bool {
         self.unsuspected().count() > MAX_KEEPERS / 2
@@ -168,7 +172,7 @@ impl Directory {
     pub(super) fn lacks_own_entry(&self) -> bool {
         match self.get(self.key.verifying_key().as_bytes()) {
             Some(listed) => listed.address != self.address,
-            None => self.entries.len() < MAX_KEEPERS || !self.has_enough_keepers(),
+            None => !self.is_full() || !self.has_enough_keepers(),
         }
     }
 

@@ -33,7 +33,8 @@ impl Replica {
     pub(crate) fn update_known_keepers(&self, known: &mut Vec<KnownKeeper>) -> bool {
         let listed = self.directory.other_entries();
         let listed = listed.map(|entry| (entry.advertisement.keeper, entry.advertisement.version, entry.is_suspected));
-        if listed.eq(known.iter().map(|keeper| (keeper.id, keeper.version, keeper.is_suspected))) {
+        let keepers = listed.chain(self.unlisted_keeping_hosts().map(|host| (host, 0, false)));
+        if keepers.eq(known.iter().map(|keeper| (keeper.id, keeper.version, keeper.is_suspected))) {
             return false;
         }
 
@@ -42,7 +43,18 @@ impl Replica {
             let Advertisement { keeper, address, version, .. } = entry.advertisement.clone();
             known.push(KnownKeeper { id: keeper, address, version, is_suspected: entry.is_suspected });
         }
+        for id in self.unlisted_keeping_hosts() {
+            known.push(KnownKeeper { id, address: Vec::new(), version: 0, is_suspected: false });
+        }
         true
+    }
+
+    /// This leaf's hosts that are keepers, and for which the directory has no room. Discovery would go on dialing other keepers without them.
+    fn unlisted_keeping_hosts(&self) -> impl Iterator<Item = PeerId> {
+        let may_have_one = self.index.config.publish_only() && self.directory.is_full();
+        let links = self.links.active_remote().take_while(move |_| may_have_one);
+        let hosts = links.filter(|(_, link)| link.is_neighbor() && link.kind().is_host() && link.is_keeper());
+        hosts.map(|(peer, _)| *peer).filter(|peer| self.directory.get(peer).is_none())
     }
 
     /// A watch has begun, so its two ends agree on the time.

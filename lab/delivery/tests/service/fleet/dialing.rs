@@ -183,3 +183,23 @@ fn a_keeper_that_no_ticket_names_does_not_stay_apart() {
         }
     });
 }
+
+#[test]
+fn a_leaf_dials_nobody_while_its_host_is_a_keeper_that_the_full_directory_lacks() {
+    simulate(async |mut world| {
+        let (_, first) = found_without_dht(&mut world).await;
+        let keepers = start_together(&mut world, &first.invitation(), 10, "log.path=/log").await;
+        sleep(seconds(30.0)).await;
+
+        let mut leaves = Vec::new();
+        for host in &keepers {
+            leaves.push(world.peer().await.meet_with(host, with_options(JOB)).await);
+        }
+        sleep(seconds(60.0)).await;
+
+        let before = world.cost().0;
+        sleep(seconds(60.0)).await;
+        assert_eq!(world.cost().0 - before, 0);
+        all_confirm(&leaves).await;
+    });
+}
