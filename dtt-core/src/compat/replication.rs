@@ -101,6 +101,7 @@ impl Fallback for Client {
                     sends_caught_up: false,
                     takes_ack_mode: false,
                     reports_downloads: false,
+                    accepts_unsigned: false,
                 },
                 true,
             )

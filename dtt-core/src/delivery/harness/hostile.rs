@@ -60,6 +60,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             sends_caught_up: input.one_in(2),
             takes_ack_mode: true,
             reports_downloads: true,
+            accepts_unsigned: true,
         }),
         3 => Update::Digests(vec![Digest { first: (0, [0; 4]), last: (time(swarm, input), [0xFF; 4]), digest: 0 }]),
         4 => {

@@ -205,7 +205,7 @@ impl Evidence<'_> {
         }
         match link.ack(id) {
             Some(ack) => obtainable = obtainable.with(&ack.unwritten()).without(&ack.declined),
-            None if !id.signed => return false,
+            None if !link.accepts(id) => return false,
             None => {}
         }
         self.may_find_keeper() || !numbers.within(&obtainable).is_empty()
@@ -285,8 +285,7 @@ impl Evidence<'_> {
         let published_at = self.index.sessions.get(id).and_then(|session| session.timeline.time_of(last));
         let may_be_in_transit = link.reconciled_at().is_some_and(is_recent) || published_at.is_some_and(is_recent);
         let logged = self.index.store.logged(id, |it| it.numbers.clone());
-        // A member that refuses unsigned messages never sends a Have for their session.
-        let may_refuse = !id.signed && link.ack(id).is_none();
+        let may_refuse = !link.accepts(id);
         // A keeper also takes what it has given up, as long as somebody can send it.
         let may_still_fetch = || !may_refuse && !open.within(&logged).is_empty();
         if link.is_keeper() && (may_be_in_transit || may_still_fetch()) {

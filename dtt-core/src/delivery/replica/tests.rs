@@ -316,6 +316,7 @@ fn a_busy_author_that_waits_for_a_slow_neighbor_holds_no_other_author_up() {
             sends_caught_up: false,
             takes_ack_mode: false,
             reports_downloads: false,
+            accepts_unsigned: false,
         },
     );
     member.apply(|replica| replica.hello(watch, hello, false));
@@ -374,6 +375,7 @@ fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
             sends_caught_up: false,
             takes_ack_mode: false,
             reports_downloads: false,
+            accepts_unsigned: false,
         };
         for update in [Update::Hello(hello), Update::Synced(None)] {
             member.apply(|replica| replica.update(watch, true, update));
@@ -404,6 +406,7 @@ fn a_peer_that_answers_again_after_an_outage_keeps_a_gap_open() {
             sends_caught_up: false,
             takes_ack_mode: false,
             reports_downloads: false,
+            accepts_unsigned: false,
         },
     );
     for update in [Update::Hello(hello), Update::Synced(None)] {

@@ -145,6 +145,9 @@ pub struct Hello {
     /// Whether [`Update::Downloaded`] will come.
     #[serde(deserialize_with = "trailing::or_default")]
     pub reports_downloads: bool,
+    /// Whether the responder takes unsigned messages. An earlier release does not tell.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub accepts_unsigned: bool,
 }
 
 /// How far a member is with its search for other members.

@@ -92,6 +92,7 @@ enum WatchEnd {
 #[derive(Debug, Default)]
 struct Profile {
     keeper: Option<Capacity>,
+    accepts_unsigned: bool,
     is_legacy: bool,
     forgotten_at: Option<Millis>,
 }
@@ -165,7 +166,8 @@ impl Link {
     /// The peer has responded to the present watch.
     pub(crate) fn connect(&mut self, stamp: Stamp, hello: &Hello, is_legacy: bool, forgotten_at: Option<Millis>) {
         let Some(mut watch) = self.watch_mut().map(std::mem::take) else { return };
-        self.profile = Profile { keeper: hello.keeper, is_legacy, forgotten_at };
+        self.profile =
+            Profile { keeper: hello.keeper, accepts_unsigned: hello.accepts_unsigned, is_legacy, forgotten_at };
         self.failed_at = 0;
         self.fetch.allow_another_try();
         if self.reasons.contains(Reason::Search) {
@@ -358,6 +360,11 @@ impl Link {
     /// Whether the peer has responded to a watch that does not acknowledge this session.
     pub(crate) fn omits_acks_of(&self, session: u64) -> bool {
         self.is_connected() && self.watch().is_some_and(|watch| watch.own_from > Some(session))
+    }
+
+    /// Whether the peer is known to take a session of this node. An earlier release shows that only by acknowledging an unsigned session.
+    pub(crate) fn accepts(&self, id: &SessionId) -> bool {
+        id.signed || self.profile.accepts_unsigned || self.ack(id).is_some()
     }
 
     pub(crate) fn upload(&self) -> Upload {

@@ -57,6 +57,7 @@ impl Replica {
             sends_caught_up: own_end.is_some(),
             takes_ack_mode: true,
             reports_downloads: watch.wants_downloads,
+            accepts_unsigned: self.accepts_unsigned,
         };
         (task, hello, reconciler)
     }

@@ -87,6 +87,7 @@ fn interrupt(swarm: &mut Swarm, reader: usize, keeper: usize) {
         sends_caught_up: false,
         takes_ack_mode: false,
         reports_downloads: false,
+        accepts_unsigned: false,
     });
     let id = swarm.id(keeper);
     swarm.link(reader, keeper);

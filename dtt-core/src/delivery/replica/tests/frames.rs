@@ -84,6 +84,7 @@ fn each_release_reads_the_frames_of_the_other() {
             sends_caught_up: is_new,
             takes_ack_mode: is_new,
             reports_downloads: is_new,
+            accepts_unsigned: is_new,
         })
     };
     assert_compatible(OldUpdate::Hello { keeper, forgotten }, hello(false), hello(true));

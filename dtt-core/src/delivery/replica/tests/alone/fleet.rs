@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use super::{fixtures::*, node::*};
 use crate::{
+    TopicConfig,
     delivery::replica::{CallId, Departure, Replica},
     gossip::NeighborKind,
-    wire::v2::replication::{Update, Watch},
+    wire::v2::replication::{Hello, Update, Watch},
 };
 
 fn own() -> SessionId {
@@ -146,4 +147,26 @@ fn the_sync_of_a_leaf_is_false_if_its_keeper_fails_and_another_host_delivers() {
     let mut node = leaf();
     node.meet(2, PLAIN).publish(0).sync().have(2, ack(own(), 1)).until(12_000).lose(1, Departure::Dead);
     assert_eq!(node.trace_of(&["call"]), "12000 call 2 false");
+}
+
+#[test]
+fn sync_waits_for_a_keeper_that_accepts_unsigned_messages_and_has_not_heard_of_them_yet() {
+    let id = SessionId { signed: false, ..own() };
+    let config = TopicConfig::builder().unsigned_messages(true).build();
+    for (accepts_unsigned, expected) in [(true, "500 call 2 true"), (false, "0 call 2 true")] {
+        let log = new_log();
+        let mut node = Node::alone(defaults(), Some(log.clone()));
+        node.replica = Replica::new(topic(), key(0), id, &config, Some(log.clone()));
+        node.meet_current(1, Hello { accepts_unsigned, ..KEEPER }, ESTABLISHED);
+        node.meet_current(2, KEEPER, ESTABLISHED).until(10_000);
+
+        log.publish(stored(id, 0));
+        node.input(|replica| replica.publish(id, 0, stored(id, 0)));
+        node.commit();
+        node.have(2, ack(id, 1)).lose(2, Departure::Left).end_watch(2).until(30_000).restart_time();
+
+        node.sync().answer(1, ESTABLISHED).until(500).have(1, ack(id, 1));
+        assert_eq!(node.trace_of(&["call"]), expected);
+        assert!(node.serve(1, &watch()).1.accepts_unsigned);
+    }
 }

@@ -16,8 +16,14 @@ use crate::{
     wire::v2::replication::{Capacity, Hello, SearchStatus, Update, Watch, WatchRequest},
 };
 
-pub(super) const PLAIN: Hello =
-    Hello { keeper: None, forgotten: None, sends_caught_up: false, takes_ack_mode: false, reports_downloads: false };
+pub(super) const PLAIN: Hello = Hello {
+    keeper: None,
+    forgotten: None,
+    sends_caught_up: false,
+    takes_ack_mode: false,
+    reports_downloads: false,
+    accepts_unsigned: false,
+};
 pub(super) const KEEPER: Hello = Hello { keeper: Some(Capacity::UNLIMITED), ..PLAIN };
 
 /// The search of a member that has long been there.
