@@ -181,7 +181,7 @@ impl CatchUp {
             _ if sources.has_caught_up_before => true,
             TableKind::Whole => true,
             TableKind::OfLeaf => !silent.any(is_keeper),
-            TableKind::Filtered => silent.next().is_none(),
+            TableKind::Filtered => silent.next().is_none() && !self.has_unreached_contact(sources),
         }
     }
 

@@ -69,6 +69,23 @@ fn only_a_log_that_has_caught_up_before_answers_from_its_own_table() {
 }
 
 #[test]
+fn a_new_log_waits_for_a_keeper_of_which_only_a_device_with_filters_has_told_it() {
+    simulate(async |mut world| {
+        let (machine, keeper) = found_without_dht(&mut world).await;
+        set(&keeper, "door", "locked").await.unwrap();
+        let pump = world.peer().await.meet_with(&keeper, with_options(PUMP)).await;
+        sleep(seconds(5.0)).await;
+        keeper.exit().await;
+
+        let laptop = Machine::new(&mut world).meet(&pump).await;
+        assert_eq!(count(&laptop, "door").await, Err(ErrorKind::Timeout));
+
+        let _keeper = machine.meet(&laptop).await;
+        assert_eq!(count(&laptop, "door").await, Ok(1));
+    });
+}
+
+#[test]
 fn two_new_logs_do_not_catch_up_by_meeting_each_other() {
     simulate(async |mut world| {
         let (_, keeper) = found_without_dht(&mut world).await;
