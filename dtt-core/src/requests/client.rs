@@ -59,7 +59,9 @@ pub(crate) async fn send_request(
     let usage = peers.usage();
     let may_be_nested = windows.may_be_nested();
 
-    let is_doubtful = |it: &Established| liveness == Liveness::Check || !it.is_confirmed() || !usage.is_used(&peer);
+    // A suspected member may have restarted. A request on its old connection would be lost, and could not be repeated.
+    let needs_check = liveness == Liveness::Check || peers.is_suspected(&peer);
+    let is_doubtful = |it: &Established| needs_check || !it.is_confirmed() || !usage.is_used(&peer);
     if let Some(doubtful) = peers.connection_to(&peer).filter(is_doubtful) {
         tokio::select! {
             biased;

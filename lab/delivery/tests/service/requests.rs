@@ -425,3 +425,26 @@ fn a_request_waits_for_its_turn_on_a_saturated_link() {
         }
     });
 }
+
+#[test]
+fn a_request_to_a_suspected_member_reaches_its_next_process() {
+    simulate(async |mut world| {
+        let machine = crate::script::Machine::new(&mut world);
+        machine.network.disturb_dht();
+        let ticket = Ticket::random();
+        let first_run = machine.start().await.join(&ticket).await;
+        let caller = world.peer().await.meet(&first_run).await;
+        sleep(seconds(10.0)).await;
+
+        first_run.kill();
+        let second_run = machine.start().await.join(&ticket).await;
+        second_run.echo(Duration::ZERO);
+        let early = caller.ask(machine.id(), vec![1]);
+        while !caller.topic.neighbors().is_empty() {
+            sleep(seconds(0.01)).await;
+        }
+
+        assert_eq!(caller.ask(machine.id(), vec![2]).await.unwrap(), [2]);
+        assert_eq!(early.await.unwrap_err().kind(), ErrorKind::Lost);
+    });
+}
