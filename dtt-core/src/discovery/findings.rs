@@ -70,6 +70,8 @@ pub(crate) struct KnownKeeper {
     pub(crate) version: u64,
     /// Whether a member has failed to dial it.
     pub(crate) is_suspected: bool,
+    /// Whether a member has seen it leave cleanly.
+    pub(crate) has_departed: bool,
 }
 
 impl Findings {

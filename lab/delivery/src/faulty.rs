@@ -183,7 +183,7 @@ impl Faulty {
                 let invent = |_| Advertisement::sign(&self.topic, &invented_key(), version, vec![0xff; 20]);
                 let mut keepers: Vec<_> = (0..MAX_KEEPERS).map(invent).collect();
                 keepers[0].version ^= u64::from(random::<bool>());
-                vec![Update::Synced(search), Update::Keepers(keepers, Vec::new())]
+                vec![Update::Synced(search), Update::Keepers(keepers, Vec::new(), Vec::new())]
             }
             _ => return None,
         };

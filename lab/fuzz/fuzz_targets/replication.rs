@@ -30,7 +30,7 @@ fuzz_target!(|bytes: &[u8]| {
     decode::<GetVoided>(bytes);
     decode::<Envelopes>(bytes);
     decode::<Have>(bytes);
-    if let Some(Update::Keepers(keepers, _)) = decode(bytes) {
+    if let Some(Update::Keepers(keepers, _, _)) = decode(bytes) {
         assert!(!keepers.iter().any(|it| it.verify(&TopicId::from_hash(&[7; 32]))));
     }
 });

@@ -65,7 +65,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
         3 => Update::Digests(vec![Digest { first: (0, [0; 4]), last: (time(swarm, input), [0xFF; 4]), digest: 0 }]),
         4 => {
             let own = Advertisement::sign(&packet::topic(), swarm.key(liar), time(swarm, input), vec![input.byte()]);
-            Update::Keepers(vec![own], vec![(swarm.id(input.below(swarm.size())), time(swarm, input))])
+            Update::Keepers(vec![own], vec![(swarm.id(input.below(swarm.size())), time(swarm, input))], Vec::new())
         }
         _ => Update::Haves((0..=input.below(3)).map(|_| have(swarm, input)).collect(), Default::default()),
     }

@@ -42,6 +42,8 @@ pub(super) struct Directory {
 pub(super) struct Entry {
     pub(super) advertisement: Advertisement,
     pub(super) is_suspected: bool,
+    /// Whether a member has seen the keeper leave cleanly, and takes that keeper for a visitor.
+    pub(super) has_departed: bool,
     own_dial: OwnDial,
 }
 
@@ -176,10 +178,10 @@ impl Directory {
         }
     }
 
-    /// Whether a member has failed to reach this node.
+    /// Whether a member has failed to reach this node, or has seen it leave.
     pub(super) fn suspects_own_entry(&self) -> bool {
         let own = self.key.verifying_key().to_bytes();
-        self.entries.iter().any(|entry| entry.is_suspected && entry.advertisement.keeper == own)
+        self.entries.iter().any(|entry| (entry.is_suspected || entry.has_departed) && entry.advertisement.keeper == own)
     }
 
     /// Opens links to the keepers, because something waits for them.
@@ -200,8 +202,13 @@ impl Directory {
             && new.verify(&self.topic);
         if is_new {
             self.entries.retain(|entry| entry.advertisement.keeper != new.keeper);
-            self.entries
-                .insert(rank, Entry { advertisement: new.clone(), is_suspected: false, own_dial: OwnDial::Untried });
+            let entry = Entry {
+                advertisement: new.clone(),
+                is_suspected: false,
+                has_departed: false,
+                own_dial: OwnDial::Untried,
+            };
+            self.entries.insert(rank, entry);
             self.entries.truncate(MAX_KEEPERS);
         }
         is_new
@@ -212,6 +219,13 @@ impl Directory {
         let is_named = |it: &Advertisement| (it.keeper, it.version) == (keeper, version);
         let entry = self.entries.iter_mut().find(|entry| is_named(&entry.advertisement));
         entry.is_some_and(|entry| !std::mem::replace(&mut entry.is_suspected, true))
+    }
+
+    /// The same for a departure.
+    pub(super) fn merge_departure(&mut self, keeper: PeerId, version: u64) -> bool {
+        let is_named = |it: &Advertisement| (it.keeper, it.version) == (keeper, version);
+        let entry = self.entries.iter_mut().find(|entry| is_named(&entry.advertisement));
+        entry.is_some_and(|entry| !std::mem::replace(&mut entry.has_departed, true))
     }
 
     /// This node has failed to reach a keeper. Returns whether that changes the directory.

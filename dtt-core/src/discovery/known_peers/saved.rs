@@ -67,7 +67,7 @@ impl Table {
                 PeerKind::Leaf => LEAF,
                 PeerKind::Unknown | PeerKind::FullMember => 0,
             };
-            if entry.has_closed() {
+            if entry.has_left() {
                 flags |= CLOSED;
             }
             if entry.origin == Origin::Directory {

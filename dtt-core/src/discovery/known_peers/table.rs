@@ -61,6 +61,8 @@ pub(super) struct Entry {
     pub(super) listing: Listing,
     /// Whether it is a keeper that the directory suspects, or has dropped for newer ones. This outlasts a restart.
     pub(super) is_probably_gone: bool,
+    /// Whether its last entry in the directory said that it has left cleanly.
+    has_departed: bool,
     pub(super) last_contact: LastContact,
     /// The event by which it was last named or has last answered.
     pub(super) event: u64,
@@ -114,6 +116,11 @@ impl Entry {
 
     pub(super) fn has_closed(&self) -> bool {
         matches!(self.last_contact, LastContact::Closed | LastContact::ClosedEarlier)
+    }
+
+    /// Whether this node or another member has seen it close.
+    pub(super) fn has_left(&self) -> bool {
+        self.has_closed() || self.has_departed
     }
 
     /// The least one is displaced first, and dialed last.
@@ -213,6 +220,7 @@ impl Table {
             entry.seen = entry.seen.max(Some(keeper.version / 1000));
 
             entry.is_probably_gone = keeper.is_suspected;
+            entry.has_departed = keeper.has_departed;
             let was_suspected = entry.listing == Listing::Suspected;
             entry.listing = if keeper.is_suspected { Listing::Suspected } else { Listing::Listed };
             let seemed_alive = matches!(entry.last_contact, LastContact::None | LastContact::Answered);
@@ -236,6 +244,7 @@ impl Table {
         entry.kind = if kind == PeerKind::Leaf { kind } else { kind.max(entry.kind) };
         entry.last_contact = LastContact::Neighbor;
         entry.is_probably_gone = false;
+        entry.has_departed = false;
         entry.event = event;
         entry.seen = Some(unix_seconds);
 
@@ -329,6 +338,7 @@ impl Table {
             kind: PeerKind::Unknown,
             listing: Listing::Unlisted,
             is_probably_gone: false,
+            has_departed: false,
             last_contact: LastContact::None,
             event: 0,
             seen: None,
@@ -398,7 +408,7 @@ impl Table {
                     id: *id.as_bytes(),
                     kind: entry.kind,
                     is_in_ticket: entry.is_in_ticket,
-                    has_left: entry.has_closed(),
+                    has_left: entry.has_left(),
                 });
             }
         }

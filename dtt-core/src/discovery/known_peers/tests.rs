@@ -60,6 +60,7 @@ impl Node {
             address: Vec::new(),
             version: UNIX * 1000,
             is_suspected: suspected.contains(name),
+            has_departed: false,
         };
         self.table.set_keepers(&keepers.iter().map(entry).collect::<Vec<_>>());
         self

@@ -110,8 +110,12 @@ pub enum Update {
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
     Haves(Vec<Have>, #[serde(deserialize_with = "trailing::or_default")] Reply),
-    /// New entries of the directory, and the keepers and versions of the entries that have become suspected.
-    Keepers(Vec<Advertisement>, #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>),
+    /// New entries of the directory, and the keepers and versions of the entries that have become suspected, and departed.
+    Keepers(
+        Vec<Advertisement>,
+        #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>,
+        #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>,
+    ),
     /// A round is complete, and what follows are changes. A responder that states its search also takes a follow-up, which begins another
     /// round. Releases before 7 do neither.
     Synced(#[serde(deserialize_with = "trailing::or_default")] Option<SearchStatus>),
@@ -343,8 +347,8 @@ impl Frame for Update {
             Self::Hello(hello) => hello.forgotten.is_none_or(|(.., age)| age <= MAX_AGE),
             Self::Digests(digests) => digests.iter().all(|it| it.first <= it.last),
             Self::Haves(haves, _) => haves.iter().all(Have::is_valid),
-            Self::Keepers(keepers, suspected) => {
-                keepers.len().max(suspected.len()) <= MAX_KEEPERS
+            Self::Keepers(keepers, suspected, departed) => {
+                keepers.len().max(suspected.len()).max(departed.len()) <= MAX_KEEPERS
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
             }
             Self::Synced(Some(SearchStatus::Ended { age_ms, .. })) => *age_ms <= MAX_AGE,

@@ -11,7 +11,7 @@ use crate::{
     },
     delivery::{
         replica::{
-            io::Action,
+            io::{Action, TableKind},
             links::{Link, LinkState, Reason},
         },
         timers::{self, ms},
@@ -32,19 +32,28 @@ impl Replica {
     /// Brings discovery's list of the other keepers up to date. Returns whether it has changed.
     pub(crate) fn update_known_keepers(&self, known: &mut Vec<KnownKeeper>) -> bool {
         let listed = self.directory.other_entries();
-        let listed = listed.map(|entry| (entry.advertisement.keeper, entry.advertisement.version, entry.is_suspected));
-        let keepers = listed.chain(self.unlisted_keeping_hosts().map(|host| (host, 0, false)));
-        if keepers.eq(known.iter().map(|keeper| (keeper.id, keeper.version, keeper.is_suspected))) {
+        let listed = listed.map(|entry| {
+            (entry.advertisement.keeper, entry.advertisement.version, entry.is_suspected, entry.has_departed)
+        });
+        let keepers = listed.chain(self.unlisted_keeping_hosts().map(|host| (host, 0, false, false)));
+        if keepers.eq(known.iter().map(|keeper| (keeper.id, keeper.version, keeper.is_suspected, keeper.has_departed)))
+        {
             return false;
         }
 
         known.clear();
         for entry in self.directory.other_entries() {
             let Advertisement { keeper, address, version, .. } = entry.advertisement.clone();
-            known.push(KnownKeeper { id: keeper, address, version, is_suspected: entry.is_suspected });
+            known.push(KnownKeeper {
+                id: keeper,
+                address,
+                version,
+                is_suspected: entry.is_suspected,
+                has_departed: entry.has_departed,
+            });
         }
         for id in self.unlisted_keeping_hosts() {
-            known.push(KnownKeeper { id, address: Vec::new(), version: 0, is_suspected: false });
+            known.push(KnownKeeper { id, address: Vec::new(), version: 0, is_suspected: false, has_departed: false });
         }
         true
     }
@@ -169,6 +178,24 @@ impl Replica {
             if visits_all || self.links.get(&keeper).is_some_and(has_failed_visit) {
                 self.visit(keeper);
             }
+        }
+    }
+
+    pub(super) fn merge_departure(&mut self, keeper: PeerId, version: u64) {
+        if self.directory.merge_departure(keeper, version) {
+            self.watchers.directory_changed();
+        }
+    }
+
+    /// A neighbor has left cleanly. If only leaves remain, a member that joins later would wait for that keeper until its entry expires.
+    ///
+    /// A leaf that names the keeper expects it back, and a leaf with filters cannot answer in its place.
+    pub(super) fn announce_departure(&mut self, peer: PeerId) {
+        let Some(version) = self.directory.get(&peer).map(|listed| listed.version) else { return };
+        let is_in_ticket = self.directory.ticket_members().any(|member| member.id == peer);
+        let is_named = is_in_ticket || self.links.required.contains(&peer);
+        if self.table == TableKind::OfLeaf && !is_named {
+            self.merge_departure(peer, version);
         }
     }
 

@@ -102,7 +102,12 @@ impl Replica {
                     self.watchers.note_reply(&task.peer, have, reply, &self.index);
                 }
             }
-            Update::Keepers(advertisements, suspected) => self.merge_directory(advertisements, suspected),
+            Update::Keepers(advertisements, suspected, departed) => {
+                self.merge_directory(advertisements, suspected);
+                for (keeper, version) in departed {
+                    self.merge_departure(keeper, version);
+                }
+            }
             Update::Synced(search) => self.note_round(task, search),
             Update::CaughtUp => self.note_upload(task),
             Update::Downloaded(bytes) => self.index.backlog.note_report(self.now, &task.peer, bytes.into()),

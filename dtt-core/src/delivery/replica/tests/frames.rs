@@ -90,7 +90,7 @@ fn each_release_reads_the_frames_of_the_other() {
     assert_compatible(OldUpdate::Hello { keeper, forgotten }, hello(false), hello(true));
 
     let listed = vec![Advertisement::sign(&TopicId::new("topic"), &key(1), 6, vec![7])];
-    let keepers = |suspected| Update::Keepers(listed.clone(), suspected);
+    let keepers = |flagged: Vec<_>| Update::Keepers(listed.clone(), flagged.clone(), flagged);
     assert_compatible(OldUpdate::Keepers(listed.clone()), keepers(vec![]), keepers(vec![(session(1).author, 6)]));
 
     let haves = |reply| Update::Haves(Vec::new(), reply);

@@ -6,7 +6,7 @@ use crate::{delivery::harness::Swarm, wire::v2::replication::Update};
 /// The members that a directory lists, and those among them that it suspects.
 fn directory(swarm: &mut Swarm, at: usize) -> (Vec<usize>, Vec<usize>) {
     for update in swarm.updates(at) {
-        if let Update::Keepers(listed, suspected) = update {
+        if let Update::Keepers(listed, suspected, _) = update {
             let members = 0..swarm.size();
             return (
                 members.clone().filter(|at| listed.iter().any(|it| it.keeper == swarm.id(*at))).collect(),

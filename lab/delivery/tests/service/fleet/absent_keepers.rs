@@ -143,6 +143,29 @@ fn a_keeper_that_has_left_is_ignored_only_once_the_tickets_members_have_answered
 }
 
 #[test]
+fn a_new_device_among_leaves_waits_for_an_earlier_keeper_only_if_that_keeper_has_crashed() {
+    simulate(async |mut world| {
+        let hub = world.peer().await.join_with(&Ticket::random(), with_options(JOB)).await;
+        let machine = Machine::new(&mut world);
+        // The second run has the same key, so it has to take back the departure of the first one.
+        for leaves_cleanly in [true, false] {
+            let visitor = machine.meet(&hub).await;
+            sleep(seconds(20.0)).await;
+            if leaves_cleanly {
+                visitor.exit().await;
+            } else {
+                visitor.kill();
+            }
+            sleep(seconds(60.0)).await;
+
+            let pump = world.peer().await.meet_with(&hub, with_options(PUMP)).await;
+            assert_eq!(count(&pump, "pump").await, if leaves_cleanly { Ok(0) } else { Err(ErrorKind::Timeout) });
+            pump.exit().await;
+        }
+    });
+}
+
+#[test]
 fn departed_readers_delay_neither_each_other_nor_the_failover() {
     simulate(async |mut world| {
         let (_, first) = found_without_dht(&mut world).await;

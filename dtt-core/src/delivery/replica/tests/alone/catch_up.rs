@@ -84,7 +84,7 @@ fn a_listed_keeper_is_waited_for_until_it_has_answered_or_failed() {
     {
         let mut node = member();
         let suspicion = Vec::from_iter(is_suspected.then_some((peer(5), node.unix_ms() + 5)));
-        node.list([5]).send(1, Update::Keepers(Vec::new(), suspicion)).sync();
+        node.list([5]).send(1, Update::Keepers(Vec::new(), suspicion, Vec::new())).sync();
         if responds {
             node.hello(5, KEEPER).until(100).done(1).until(900).done(5);
         } else {
@@ -101,7 +101,7 @@ fn a_keeper_that_another_member_suspects_gets_one_second_once_unless_another_kee
     {
         let mut node = member();
         let suspicion = vec![(peer(5), node.unix_ms() + 5)];
-        node.meet_current(2, other, ESTABLISHED).list([5]).send(1, Update::Keepers(Vec::new(), suspicion));
+        node.meet_current(2, other, ESTABLISHED).list([5]).send(1, Update::Keepers(Vec::new(), suspicion, Vec::new()));
 
         node.sync().done(1).done(2).until(1500).sync_as(4).done(1).done(2);
         assert_eq!(node.trace_of(&["call"]), expected);

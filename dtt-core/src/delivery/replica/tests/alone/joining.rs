@@ -145,7 +145,9 @@ fn a_logs_first_catch_up_dials_every_listed_keeper() {
     for (has_log, trace) in [(true, "0 watch 1, 0 watch 5, 0 watch 6, 0 watch 7"), (false, "0 watch 1")] {
         let mut node = Node::alone(defaults(), has_log.then(new_log));
         let listed = vec![advertisement(5, EPOCH_MS), advertisement(6, EPOCH_MS)];
-        node.set_neighbor(1, true).hello(1, KEEPER).send(1, Update::Keepers(listed, vec![(peer(6), EPOCH_MS)]));
+        node.set_neighbor(1, true)
+            .hello(1, KEEPER)
+            .send(1, Update::Keepers(listed, vec![(peer(6), EPOCH_MS)], Vec::new()));
         assert_eq!(node.synced(1).list([7]).until(900).trace(), trace);
     }
 }

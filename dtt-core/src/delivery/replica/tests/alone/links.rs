@@ -13,7 +13,8 @@ use crate::{
 
 /// The versions of this node's advertisements that a watcher gets, as times of the replica.
 fn advertised(node: &mut Node, task: TaskId) -> Vec<u64> {
-    let listed = node.frames(task).into_iter().flat_map(|it| if let Update::Keepers(it, _) = it { it } else { vec![] });
+    let listed =
+        node.frames(task).into_iter().flat_map(|it| if let Update::Keepers(it, _, _) = it { it } else { vec![] });
     listed.filter(|it| it.keeper == peer(0)).map(|it| it.version - EPOCH_MS).collect()
 }
 
@@ -138,7 +139,7 @@ fn a_keeper_is_suspected_when_a_dial_fails_and_not_when_a_watch_ends() {
     assert_eq!(node.replica.keepers(), BTreeSet::from([2, 3, 4].map(peer)));
     let version = |keeper| node.unix_ms() + keeper;
     let (listed, suspected) = (vec![advertisement(3, version(3)), advertisement(2, version(2))], (peer(2), version(2)));
-    assert_eq!([node.frames(task), node.frames(far)], [vec![Update::Keepers(listed, vec![])], vec![]]);
+    assert_eq!([node.frames(task), node.frames(far)], [vec![Update::Keepers(listed, vec![], Vec::new())], vec![]]);
 
     node.end_watch(2).until(200);
     assert_eq!(node.frames(task), []);
@@ -146,7 +147,10 @@ fn a_keeper_is_suspected_when_a_dial_fails_and_not_when_a_watch_ends() {
     node.end_watch(2);
     assert_eq!(node.replica.keepers(), BTreeSet::from([3, 4].map(peer)));
     assert_eq!(*wakeups.0.lock().unwrap(), [Urgency::Immediate]);
-    assert_eq!([node.frames(task), node.frames(task)], [vec![Update::Keepers(vec![], vec![suspected])], vec![]]);
+    assert_eq!(
+        [node.frames(task), node.frames(task)],
+        [vec![Update::Keepers(vec![], vec![suspected], Vec::new())], vec![]]
+    );
 }
 
 #[test]
@@ -174,7 +178,7 @@ fn only_a_running_keeper_with_a_reconciled_neighbor_advertises_itself() {
 #[test]
 fn a_keeper_refutes_a_suspicion_once_for_each_new_neighbor() {
     let (mut node, task) = watched_keeper(KEEPER);
-    let suspicion = |version| Update::Keepers(vec![], vec![(peer(0), EPOCH_MS + version)]);
+    let suspicion = |version| Update::Keepers(vec![], vec![(peer(0), EPOCH_MS + version)], Vec::new());
     assert_eq!(advertised(node.send(1, suspicion(0)), task), [10_000]);
     assert_eq!(advertised(node.until(50).send(1, suspicion(10_000)), task), [0; 0]);
     assert_eq!(advertised(node.until(70).set_neighbor(2, true), task), [10_070]);
@@ -243,7 +247,7 @@ fn the_directory_follows_a_step_of_the_clock() {
         assert!(node.list([5]).replica.keepers().contains(&peer(5)), "{step}");
         node.frames(task);
         let (newcomer, ..) = node.serve(2, &watch());
-        let [Update::Keepers(listed, _)] = &node.frames(newcomer)[..] else { panic!("no directory") };
+        let [Update::Keepers(listed, _, _)] = &node.frames(newcomer)[..] else { panic!("no directory") };
         let own = listed.iter().find(|it| it.keeper == peer(0)).unwrap();
         assert!(own.version.abs_diff(node.unix_ms()) < 86_400_000, "{step}");
     }

@@ -293,7 +293,7 @@ impl Node {
     pub(super) fn list(&mut self, keepers: impl IntoIterator<Item = u8>) -> &mut Self {
         let version = self.unix_ms();
         let listed = keepers.into_iter().map(|keeper| advertisement(keeper, version + u64::from(keeper))).collect();
-        self.send(1, Update::Keepers(listed, Vec::new()))
+        self.send(1, Update::Keepers(listed, Vec::new(), Vec::new()))
     }
 
     pub(super) fn end_watch(&mut self, name: u8) -> &mut Self {
