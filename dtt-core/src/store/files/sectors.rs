@@ -60,6 +60,7 @@ pub(super) fn read_after_pauses(file: &dyn StorageBackend, offset: u64, out: &mu
     false
 }
 
+#[expect(clippy::disallowed_methods, reason = "the caller blocks anyway, and a simulation has its own sleep")]
 fn sleep(time: Duration) {
     #[cfg(feature = "simulation")]
     if let Some(host) = crate::base::task::simulated() {
