@@ -89,7 +89,7 @@ impl Model<'_> {
 
     /// disk-failures.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// errors.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
-    /// by disk-failures.md, "A join fails with the reason if opening needs the damaged page".
+    /// by disk-failures.md, "If the log cannot be opened without the damaged page, a join fails".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
         let lacks_room =
@@ -331,7 +331,7 @@ impl Model<'_> {
         events.windows(2).any(is_last) && self.may_have_lost_keeper(subscriber.process, own.started..at)
     }
 
-    /// Whether a process had an open connection to another one at some point of this time. guarantees.md: "That many keepers are connected
+    /// Whether a process had an open connection to another one at some point of this time. calls.md: "That many keepers are connected
     /// now". The simulated network closes a connection that is silent for 15 s.
     pub(super) fn may_seem_connected(&self, process: usize, other: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;

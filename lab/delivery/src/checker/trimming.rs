@@ -12,7 +12,7 @@ use crate::{scenario::Step, trace::Seen};
 
 /// "Trimming aims for 95% of that size": it frees one part in this many.
 pub(super) const HEADROOM: usize = 20;
-/// "It spares the authors that take the least space, up to a quarter of `log.size` together."
+/// "Trimming spares the authors that take the least space, up to a quarter of `log.size` together."
 const SPARED: usize = 4;
 /// What the record of a gap takes.
 const GAP: usize = 128;

@@ -152,7 +152,7 @@ fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
         .or_else(|| unfetched(model, call))
 }
 
-/// guarantees.md: a topic that has closed by itself gives `topic_closed` "once, and at every call while no other topic is open".
+/// calls.md: a topic that has closed by itself gives `topic_closed` "once, and at every call while no other topic is open".
 fn unreported_removal(model: &Model<'_>, call: &Operation) -> Option<String> {
     let since = model.trace.processes[call.process].knows_removal?;
     let is_report =
@@ -172,7 +172,7 @@ fn not_at_named_keeper(model: &Model<'_>, call: &Operation, id: &MessageId) -> O
     violation(7, id, "is at no named keeper after sync")
 }
 
-/// guarantees.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds "while a known keeper has not
+/// calls.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds "while a known keeper has not
 /// declined the message, or while no member of the ticket has answered".
 fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
     let own = &model.trace.processes[call.process];
@@ -260,7 +260,7 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
     };
     let keepers = model.reachable_keepers(*process, time.clone());
     let is_asked = |other: usize| model.stays_source(*process, other, time.clone()) || keepers.contains(&other);
-    // guarantees.md lets a report stand for a message. A node that its neighbors refuse, as for its clock, has only that.
+    // calls.md lets a report stand for a message. A node that its neighbors refuse, as for its clock, has only that.
     let is_excused = |id: &MessageId| was_reported(id) && !trace.was_sound(*process, time.clone());
     let was_obtainable = |id: &MessageId| {
         trace.living(time.clone()).any(|other| is_asked(other) && model.holds(other, id, time.clone()))
