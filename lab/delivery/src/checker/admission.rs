@@ -71,8 +71,8 @@ fn older_list(model: &Model<'_>, process: usize) -> Option<String> {
     Some(format!("access 6: the list goes back from version {} to {}", pair[0].version, pair[1].version))
 }
 
-/// guarantees.md: "Restoring the owner from a backup can open an invitation again". risks.md: "The owner's clock decides when an
-/// invitation expires."
+/// guarantees.md: "Restoring the owner from a backup can make an invitation usable again". risks.md: "The owner's clock decides
+/// when an invitation expires."
 fn invitation_reused(model: &Model<'_>, process: usize) -> Option<String> {
     let (invitation, _) = model.trace.invitation.as_ref().filter(|_| model.has_untouched_files(0))?;
     let most = match invitation {

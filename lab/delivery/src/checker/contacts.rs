@@ -8,7 +8,7 @@ use dtt_core::MessageId;
 use super::model::Model;
 
 impl Model<'_> {
-    /// With `delivery.keepers`, "only a named keeper's log counts for `sync`, unless the node is named itself".
+    /// With `delivery.keepers`, "`sync` then counts only what the named keepers have stored, unless the list includes the node's own id".
     pub(super) fn names_keepers(&self, process: usize) -> bool {
         !self.member(process).named_keepers.is_empty() && !self.is_named_by(process, process)
     }
@@ -27,7 +27,7 @@ impl Model<'_> {
         !self.names_keepers(process) || self.is_named_by(process, keeper)
     }
 
-    /// "With `delivery.keepers`, they wait until one of the named keepers has answered."
+    /// "With `delivery.keepers`, both calls wait until one of the named keepers has answered."
     pub(super) fn lacks_named_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let mut named = self.trace.living(time.clone()).filter(|it| self.is_named_by(process, *it));
         self.names_keepers(process) && !named.any(|it| self.trace.were_connected(process, it, time.clone()))

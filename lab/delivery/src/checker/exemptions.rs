@@ -25,7 +25,7 @@ const NOTICING: Duration = Duration::from_secs(30);
 const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// replication.md: a message may have been forgotten "If marks date it at most 60 s after the horizon".
 const AGE_TOLERANCE: Duration = Duration::from_secs(60);
-/// calls.md: "A keeper that is no neighbor counts as connected for 1 s after it answers the call."
+/// calls.md: "When a keeper other than a neighbor answers the call, that keeper counts as connected for the next 1 s."
 const ANSWER_LIFETIME: Duration = Duration::from_secs(1);
 /// How many entries of the directory may be alive before an unlisted keeper stays unlisted.
 const FEW_KEEPERS: usize = 4;
@@ -52,7 +52,8 @@ impl Model<'_> {
         !self.are_clocks_right() && later.any(is_reopened)
     }
 
-    /// guarantees.md: "If an author has lost its log and its clock has been set back, its new session may count as an earlier one."
+    /// guarantees.md: "If an author loses its log, and the author's clock is also set back, members may sort the new session
+    /// before older sessions."
     pub(super) fn may_be_numbered_too_low(&self, process: usize) -> bool {
         let member = self.trace.processes[process].member;
         let sets_clock = |(_, step): &(Duration, Step)| matches!(step, Step::SetClock(who, _) if *who == member);
@@ -89,7 +90,7 @@ impl Model<'_> {
 
     /// disk-failures.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// errors.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
-    /// by disk-failures.md, "If the log cannot be opened without the damaged page, a join fails".
+    /// by disk-failures.md, "If the node needs the damaged page to open the log, a join fails".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
         let lacks_room =
@@ -174,7 +175,7 @@ impl Model<'_> {
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
     }
 
-    /// risks.md: "A member that has lost its copy of the access list knows of no removal until another member tells it".
+    /// risks.md: "If a node loses its copy of the access list, the node forgets all removals".
     pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
         let member = self.member(process);
         let loses_list = |harm: Harm| harm.is_to_whole_log() || harm == Harm::List;
@@ -183,8 +184,8 @@ impl Model<'_> {
         !has_log && !has_folder
     }
 
-    /// From when on a message may be void. calls.md: "The first manifest names the messages in the owner's own log", and a member
-    /// "gives void messages to nobody except the owner".
+    /// From when on a message may be void. calls.md: at first, "the manifest lists the messages that the owner has in its own log", and a
+    /// member "gives void messages to nobody except the owner".
     pub(super) fn may_be_void(&self, id: &MessageId) -> Option<Duration> {
         let removal = self.trace.removal.as_ref().filter(|removal| removal.key == id.author)?;
         let is_in_manifest = self.keeps_all(0) && self.has_had(removal.process, id, removal.began);
@@ -236,8 +237,9 @@ impl Model<'_> {
         }
     }
 
-    /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
-    /// calls.md: the same if "A member offers a message as old as the log's forgotten sessions".
+    /// guarantees.md: subscribers get `Lagged` if "a node misses a session while offline, and the neighbors forget that session".
+    /// calls.md: the same if the log has "forgotten its oldest sessions, and another member offers a message that is as old as those
+    /// sessions".
     fn may_have_forgotten_any(&self, at: Duration) -> bool {
         self.trace.published.keys().any(|id| self.remembered_until(id) <= at)
             || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
@@ -262,7 +264,7 @@ impl Model<'_> {
             && self.may_forget_trimmed(member, at)
     }
 
-    /// calls.md: "A paused node dials no keeper", so it cannot find out that a listed one is gone.
+    /// calls.md: "A paused node does not dial any member", so it cannot find out that a listed keeper is gone.
     pub(super) fn may_await_resume(&self, process: usize, keeper: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;
         let is_paused = |sample: &Sample| sample.paused_neighbors.iter().any(|(paused, _)| *paused == process);
@@ -285,7 +287,8 @@ impl Model<'_> {
     }
 
     /// The cases above, and limits.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
-    /// came after the subscriber's cursor." calls.md: the same if "the other members have forgotten sessions which it missed".
+    /// came after the subscriber's cursor." calls.md: the same if the node missed sessions, and "the other members had forgotten those
+    /// sessions".
     /// disk-failures.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let member = self.trace.processes[subscriber.process].member;
@@ -298,7 +301,7 @@ impl Model<'_> {
     }
 
     /// Whether a `Lagged` at this time may stand for a message although a reachable member holds it: the message itself was trimmed, lost
-    /// or forgotten. After an unknown cursor, by calls.md, the subscriber can "Expect the whole log again".
+    /// or forgotten. After an unknown cursor, by calls.md, the subscriber can "Expect to get all messages in the log again".
     pub(super) fn may_lag_for(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
         let processes = &self.trace.processes;
         let member = processes[subscriber.process].member;
@@ -312,7 +315,7 @@ impl Model<'_> {
     }
 
     /// The same for a message that nobody holds. guarantees.md: "one `Lagged` covers all sessions that were last active before the report,
-    /// even those forgotten later".
+    /// even if the neighbors forget some of them only later".
     pub(super) fn may_lag_for_lost(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
         let mut rest = self.trace.published.range(*id..MessageId::new(id.author, id.session, u64::MAX));
         self.reads_harmed_log(subscriber, at) || rest.all(|(_, it)| it.began <= at) && self.may_have_forgotten_any(at)
@@ -345,7 +348,7 @@ impl Model<'_> {
         contacts.any(|it| both_lived.contains(&it.open.start) && since <= it.open.end)
     }
 
-    /// calls.md: "A keeper that another member has failed to reach gets 1 s".
+    /// calls.md: "When the node dials a keeper that seems to be gone, the call waits only 1 s".
     pub(super) fn has_nobody_missed(&self, keeper: usize, at: Duration) -> bool {
         let own = &self.trace.processes[keeper];
         let since = own.joined.unwrap_or(own.started) + MOMENT;
@@ -415,8 +418,8 @@ impl<'a> Model<'a> {
         })
     }
 
-    /// "A member takes a void value out of its table", and "If any member still has that earlier value, the key gets that value again on
-    /// all members." A value stays valid if the owner has it.
+    /// "Each remaining member takes the void values out of its table", and "If any member still has that earlier value, the key gets that
+    /// value again on all members." A value stays valid if the owner has it.
     pub(super) fn may_go_back(&self, key: &str, at: Duration) -> bool {
         let Some(removal) = self.trace.removal.as_ref().filter(|it| it.began <= at) else { return false };
         let is_kept =
@@ -430,7 +433,7 @@ impl<'a> Model<'a> {
         reading.map_or(&[], |it| &it.table.values)
     }
 
-    /// For a void value, a member's "watches yield the key as deleted".
+    /// For a void value, "`watch` reports that key as deleted".
     pub(super) fn may_report_void(&self, stamp: &Stamp, at: Duration) -> bool {
         let is_removed = self.trace.removal.as_ref().is_some_and(|it| it.key == stamp.author);
         is_removed && stamp.content.is_none() && self.may_go_back(&stamp.key, at)
@@ -450,8 +453,8 @@ impl<'a> Model<'a> {
         keepers().any(has_left) && !keepers().any(|it| trace.were_neighbors(process, it, before(time.end, REACHABLE)))
     }
 
-    /// Without room, "`sync` is false". It is true only if each of the node's "writes is confirmed", which takes a member that accepts
-    /// them.
+    /// Without room, "`sync` is false". It is true only if "each write of the node is confirmed", which takes a member that accepts the
+    /// write.
     pub(super) fn may_values_fail_sync(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, member) = (self.trace, self.trace.processes[process].member);
         let mut writes = trace.values.writes.iter().filter(|it| it.time.start <= time.end);

@@ -12,7 +12,7 @@ use crate::{scenario::Step, trace::Seen};
 
 /// "Trimming aims for 95% of that size": it frees one part in this many.
 pub(super) const HEADROOM: usize = 20;
-/// "Trimming spares the authors that take the least space, up to a quarter of `log.size` together."
+/// "Trimming spares the authors that take the least space, as long as their messages together fit in a quarter of `log.size`."
 const SPARED: usize = 4;
 /// What the record of a gap takes.
 const GAP: usize = 128;
@@ -88,7 +88,7 @@ impl Model<'_> {
         None
     }
 
-    /// "Messages published offline with a clock that is behind look older, so a full log trims them first."
+    /// "If an author publishes offline while its clock is behind, the messages look older than they are, so a full log trims them first."
     fn is_older(&self, member: usize, one: &MessageId, other: &MessageId) -> bool {
         if (one.author, one.session) == (other.author, other.session) {
             return one.number < other.number;

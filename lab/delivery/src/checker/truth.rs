@@ -52,7 +52,7 @@ fn has_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) ->
         || model.may_have_trimmed(process.member, id, at) && was_ever_stored(model, keeper, id, at)
 }
 
-/// calls.md: "A keeper trims confirmed messages too, and goes on confirming them". So an earlier state of its disk has the message.
+/// calls.md: "The keeper still confirms a trimmed message when asked". So an earlier state of its disk has the message.
 fn was_ever_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) -> bool {
     let member = model.trace.processes[keeper].member;
     let began = model.trace.published[id].began;
@@ -152,7 +152,8 @@ fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
         .or_else(|| unfetched(model, call))
 }
 
-/// calls.md: a topic that has closed by itself gives `topic_closed` "once, and at every call while no other topic is open".
+/// calls.md: a topic that has closed by itself gives `topic_closed` once, but "While the node has no open topic, every call gives
+/// `topic_closed`".
 fn unreported_removal(model: &Model<'_>, call: &Operation) -> Option<String> {
     let since = model.trace.processes[call.process].knows_removal?;
     let is_report =
@@ -172,8 +173,8 @@ fn not_at_named_keeper(model: &Model<'_>, call: &Operation, id: &MessageId) -> O
     violation(7, id, "is at no named keeper after sync")
 }
 
-/// calls.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds "while a known keeper has not
-/// declined the message, or while no member of the ticket has answered".
+/// calls.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds if "The node knows of a keeper that has
+/// not declined the message", or if the "ticket lists members, and none of those members has answered yet".
 fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
     let own = &model.trace.processes[call.process];
     let member = model.member(call.process);
