@@ -216,16 +216,19 @@ impl Directory {
 
     /// Takes in a peer's suspicion of one advertisement. Returns whether it is new.
     pub(super) fn merge_suspicion(&mut self, keeper: PeerId, version: u64) -> bool {
-        let is_named = |it: &Advertisement| (it.keeper, it.version) == (keeper, version);
-        let entry = self.entries.iter_mut().find(|entry| is_named(&entry.advertisement));
+        let entry = self.entry_mut(keeper, version);
         entry.is_some_and(|entry| !std::mem::replace(&mut entry.is_suspected, true))
     }
 
     /// The same for a departure.
     pub(super) fn merge_departure(&mut self, keeper: PeerId, version: u64) -> bool {
-        let is_named = |it: &Advertisement| (it.keeper, it.version) == (keeper, version);
-        let entry = self.entries.iter_mut().find(|entry| is_named(&entry.advertisement));
+        let entry = self.entry_mut(keeper, version);
         entry.is_some_and(|entry| !std::mem::replace(&mut entry.has_departed, true))
+    }
+
+    fn entry_mut(&mut self, keeper: PeerId, version: u64) -> Option<&mut Entry> {
+        let is_named = |it: &Advertisement| (it.keeper, it.version) == (keeper, version);
+        self.entries.iter_mut().find(|entry| is_named(&entry.advertisement))
     }
 
     /// This node has failed to reach a keeper. Returns whether that changes the directory.
