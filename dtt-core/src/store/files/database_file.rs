@@ -136,7 +136,7 @@ impl DatabaseFile {
             return Err(io::Error::other("no page of it can be read"));
         }
 
-        // Waiting for each page of a worn disk would take hours. A rebuild tries all of them again before it replaces the file.
+        // Waiting for each page of a worn disk would take hours. A rebuild waits once for all later pages before it replaces the file.
         let is_first_failure = self.unreadable.lock().unpoisoned().is_empty();
         if is_first_failure && sectors::read_after_pauses(self.backend(), offset, out) {
             return Ok(true);
@@ -157,6 +157,15 @@ impl DatabaseFile {
     pub(super) fn had_passing_error(&self) -> bool {
         let mut page = vec![0; PAGE_SIZE as usize];
         self.unreadable.lock().unpoisoned().iter().any(|offset| self.backend().read(*offset, &mut page).is_ok())
+    }
+
+    /// Like [`Self::had_passing_error`], but gives the disk time to recover. [`Self::read`] has waited only for the first unreadable page.
+    pub(super) fn recovers_after_pauses(&self) -> bool {
+        if self.had_passing_error() {
+            return true;
+        }
+        let has_later_pages = self.unreadable.lock().unpoisoned().len() > 1;
+        has_later_pages && sectors::retry_after_pauses(|| self.had_passing_error())
     }
 
     /// Overwrites a damaged byte, before redb has the file.

@@ -84,7 +84,7 @@ pub(super) fn rebuild(file: &DatabaseFile) -> Result<Arc<DatabaseFile>> {
     disk::remove(&new);
 
     match replaced {
-        Err(StoreError::BeyondRepair) if file.had_passing_error() => Ok(file.reopened()),
+        Err(StoreError::BeyondRepair) if file.recovers_after_pauses() => Ok(file.reopened()),
         replaced => replaced.map_err(StoreError::of_repair),
     }
 }
@@ -96,9 +96,10 @@ fn replace(file: &DatabaseFile, new: &Path) -> Result<Arc<DatabaseFile>> {
     let refusal = disk::create_like(&file.path, new)?;
     let new_file = original.copy(file, &metadata, new)?;
 
-    // The disk has just taken the whole copy, so a page that still fails is lost.
+    // The disk has just taken the whole copy, so a page that keeps failing is lost.
+    let has_recovered = file.recovers_after_pauses();
     file.verify_place()?;
-    if file.had_passing_error() {
+    if has_recovered {
         return Ok(file.reopened());
     }
 

@@ -45,15 +45,23 @@ pub(super) fn read(
 }
 
 /// Gives a disk time to recover after [`read`] has found unreadable pages. Returns whether the whole range could be read then.
-///
-/// A loose cable or a network file system can fail some reads for a moment, while writes succeed. Only time tells that from a bad sector.
 pub(super) fn read_after_pauses(file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> bool {
     // A read that fails may leave anything in its buffer.
     let mut bytes = vec![0; out.len()];
+    let is_read = retry_after_pauses(|| file.read(offset, &mut bytes).is_ok());
+    if is_read {
+        out.copy_from_slice(&bytes);
+    }
+    is_read
+}
+
+/// Returns whether an attempt has succeeded.
+///
+/// A loose cable or a network file system can fail some reads for a moment, while writes succeed. Only time tells that from a bad sector.
+pub(super) fn retry_after_pauses(mut attempt: impl FnMut() -> bool) -> bool {
     for pause in timers::READ_BACKOFF {
         sleep(pause);
-        if file.read(offset, &mut bytes).is_ok() {
-            out.copy_from_slice(&bytes);
+        if attempt() {
             return true;
         }
     }

@@ -132,6 +132,27 @@ fn a_page_counts_as_lost_only_if_it_is_unreadable_for_more_than_5_s() {
 }
 
 #[test]
+fn beside_a_bad_sector_another_page_also_counts_as_lost_only_after_5_s() {
+    simulate(async |mut world| {
+        // The node waits for the bad sector during the first 5 s of each outage, and reads the other page only afterward.
+        for (time, is_lost) in [(5.2, false), (10.0, false), (10.1, true)] {
+            let (machine, ticket) = only_copy(&mut world).await;
+            let pages = pages_of(&machine, "entries");
+            let keeper = alone(&machine, &ticket).await;
+            make_unreadable(&machine, pages[1]);
+            lock(&machine.disk).outage = Some(Outage::Byte(pages[4] as u64, seconds(time)));
+            let missing = COUNT - stored(&keeper).await.len() as u32;
+            lock(&machine.disk).outage = None;
+
+            // A page holds up to four of these messages.
+            let expected = if is_lost { 5..=8 } else { 1..=4 };
+            assert!(expected.contains(&missing), "{missing} messages are missing after {time} s");
+            keeper.exit().await;
+        }
+    });
+}
+
+#[test]
 fn a_join_after_a_kill_waits_for_a_side_file_that_is_unreadable_for_a_moment() {
     simulate(async |mut world| {
         let (machine, ticket) = only_copy(&mut world).await;
