@@ -1,4 +1,4 @@
-// The row of Node.js in the table of docs/concepts/topics.md. The package for browsers has the same classes.
+// The row of Node.js in the table of docs/concepts/topics.md.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -79,6 +79,29 @@ test('what is published while the relay is down comes after its restart', async 
   await talk(both);
 });
 
+// The row of browsers in the table of docs/concepts/topics.md. Only Chromium lets a test run the garbage collector.
+if (BROWSER === 'chromium') {
+  test('a node and a topic that the page has forgotten stay open', async () => {
+    const [member, page] = [await python(services, ''), await open(browser, url)];
+    await page.evaluate(async (ticket) => {
+      const node = await start();
+      const topic = await node.join(new dtt.Ticket(ticket));
+      await topic.joined();
+      globalThis.forgotten = { node: new WeakRef(node), topic: new WeakRef(topic), garbage: new WeakRef({}) };
+    }, member.ticket);
+
+    const session = await page.createCDPSession();
+    await until(async () => {
+      await session.send('HeapProfiler.collectGarbage');
+      return page.evaluate(() => forgotten.garbage.deref() === undefined);
+    });
+
+    assert.equal(await page.evaluate(() => forgotten.node.deref()?.closed), false);
+    await page.evaluate(() => forgotten.topic.deref().broadcast('still open'));
+    assert.equal(await member('receive()'), 'still open');
+  });
+}
+
 test('a key is kept, and serves one tab at a time', async () => {
   const [first, second] = [await open(browser, url), await open(browser, url)];
   const begin = async () => start({ secretKey: await dtt.storedKey() }).then((node) => node.id, String);
