@@ -8,6 +8,7 @@ use std::{
         Arc, Mutex, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
 use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend, StorageError};
@@ -19,7 +20,10 @@ use super::{
     sectors,
     side_file::DiskCheck,
 };
-use crate::{base::sync::Unpoisoned, store::formats::pages::PAGE_SIZE};
+use crate::{
+    base::{sync::Unpoisoned, time::Instant},
+    store::formats::pages::PAGE_SIZE,
+};
 
 /// The bytes of redb's magic number, and of its whole header. Each durable commit changes the header.
 const MAGIC: usize = 9;
@@ -40,8 +44,17 @@ pub(crate) struct DatabaseFile {
     pub(super) integrity: Mutex<Integrity>,
     /// The offsets of the pages that were read as zeros.
     unreadable: Mutex<BTreeSet<u64>>,
+    waits: Mutex<Waits>,
     header: Mutex<Header>,
     is_damaged: AtomicBool,
+}
+
+/// The waits for the disk to recover, so far.
+#[derive(Debug, Default)]
+struct Waits {
+    time: Duration,
+    /// How many pages were unreadable throughout the last wait.
+    lost_pages: usize,
 }
 
 /// The header that this process has left in the file. `cp` onto a file keeps its identity, and changes this.
@@ -105,6 +118,7 @@ impl DatabaseFile {
             locked,
             integrity: Mutex::default(),
             unreadable: Mutex::default(),
+            waits: Mutex::default(),
             header: Header::Unknown.into(),
             is_damaged: false.into(),
         })
@@ -138,7 +152,8 @@ impl DatabaseFile {
 
         // Waiting for each page of a worn disk would take hours. A rebuild waits once for all later pages before it replaces the file.
         let is_first_failure = self.unreadable.lock().unpoisoned().is_empty();
-        if is_first_failure && sectors::read_after_pauses(self.backend(), offset, out) {
+        let retry = || sectors::read_after_pauses(self.backend(), offset, out);
+        if is_first_failure && self.wait_for_pages(unreadable.len(), retry) {
             return Ok(true);
         }
 
@@ -164,8 +179,30 @@ impl DatabaseFile {
         if self.had_passing_error() {
             return true;
         }
-        let has_later_pages = self.unreadable.lock().unpoisoned().len() > 1;
-        has_later_pages && sectors::retry_after_pauses(|| self.had_passing_error())
+
+        // A rebuild that keeps failing for another reason must not hold up the readers for the same pages again.
+        let pages = self.unreadable.lock().unpoisoned().len();
+        let has_later_pages = pages > self.waits.lock().unpoisoned().lost_pages;
+        let retry = || sectors::retry_after_pauses(|| self.had_passing_error());
+        has_later_pages && self.wait_for_pages(pages, retry)
+    }
+
+    /// Runs the retries of so many unreadable pages, and records that wait. Returns whether the disk has recovered.
+    fn wait_for_pages(&self, pages: usize, retry: impl FnOnce() -> bool) -> bool {
+        let began = Instant::now();
+        let has_recovered = retry();
+
+        let mut waits = self.waits.lock().unpoisoned();
+        waits.time += began.elapsed();
+        if !has_recovered {
+            waits.lost_pages = pages;
+        }
+        has_recovered
+    }
+
+    /// How long all reads of this file have waited for the disk to recover.
+    pub(super) fn waited(&self) -> Duration {
+        self.waits.lock().unpoisoned().time
     }
 
     /// Overwrites a damaged byte, before redb has the file.

@@ -180,11 +180,15 @@ impl Shared {
             return Err(error.clone());
         }
 
+        let waited_before = file.waited();
         let rebuilt = catch_corruption(|| rebuilding::rebuild(file));
         match &rebuilt {
             Ok(new) => *self.identity.lock().unpoisoned() = new.identity(),
             Err(error) => {
-                let backoff = (began.elapsed() * timers::REBUILD_BACKOFF_FACTOR).min(timers::MAX_REBUILD_BACKOFF);
+                // The next attempt does not repeat the waits for unreadable pages, so only the work counts.
+                let waited = file.waited() - waited_before;
+                let worked = began.elapsed().saturating_sub(waited);
+                let backoff = (worked * timers::REBUILD_BACKOFF_FACTOR).min(timers::MAX_REBUILD_BACKOFF);
                 *failed = Some((error.clone(), Instant::now() + backoff));
             }
         }
