@@ -90,7 +90,7 @@ impl Model<'_> {
 
     /// disk-failures.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// errors.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
-    /// by disk-failures.md, "If the node needs the damaged page to open the log, a join fails".
+    /// by disk-failures.md, "If the log is not open yet, and opening it requires the damaged part of the file, joining the topic fails".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
         let lacks_room =
@@ -237,7 +237,8 @@ impl Model<'_> {
         }
     }
 
-    /// guarantees.md: subscribers get `Lagged` if "a node misses a session while offline, and the neighbors forget that session".
+    /// guarantees.md: subscribers get `Lagged` if "a node is offline during an author's session", and "the neighbors forget that
+    /// session".
     /// calls.md: the same if the log has "forgotten its oldest sessions, and another member offers a message that is as old as those
     /// sessions".
     fn may_have_forgotten_any(&self, at: Duration) -> bool {
@@ -314,8 +315,8 @@ impl Model<'_> {
             || self.old_from(id) <= at && self.may_have_forgotten_any(at)
     }
 
-    /// The same for a message that nobody holds. guarantees.md: "one `Lagged` covers all sessions that were last active before the report,
-    /// even if the neighbors forget some of them only later".
+    /// The same for a message that nobody holds. guarantees.md: "That `Lagged` also stands for every other missed session that was last
+    /// active before the event. If the neighbors later forget such a session too, the subscriber need not get a second `Lagged`."
     pub(super) fn may_lag_for_lost(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
         let mut rest = self.trace.published.range(*id..MessageId::new(id.author, id.session, u64::MAX));
         self.reads_harmed_log(subscriber, at) || rest.all(|(_, it)| it.began <= at) && self.may_have_forgotten_any(at)

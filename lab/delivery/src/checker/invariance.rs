@@ -63,8 +63,8 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
         .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
 }
 
-/// limits.md: "The log never trims newer messages to make room for old messages that the node fetches. An old message may still fill room
-/// that earlier trimming has left."
+/// limits.md: "The log never trims newer messages to make room for old messages that the node fetches. But if earlier trimming has left
+/// enough free space, the log may store a fetched old message in that space."
 fn is_trimmed_too_early(
     model: &Model<'_>,
     reader: &Subscriber,

@@ -10,9 +10,10 @@ use super::{
 };
 use crate::{scenario::Step, trace::Seen};
 
-/// "Trimming aims for 95% of that size": it frees one part in this many.
+/// "The log aims to shrink to 95% of `log.size`": it frees one part in this many.
 pub(super) const HEADROOM: usize = 20;
-/// "Trimming spares the authors that take the least space, as long as their messages together fit in a quarter of `log.size`."
+/// "Up to a quarter of `log.size` is reserved for the authors whose messages take the least space. As long as the messages of those
+/// authors together fit in that quarter, the log deletes the messages of other authors instead."
 const SPARED: usize = 4;
 /// What the record of a gap takes.
 const GAP: usize = 128;

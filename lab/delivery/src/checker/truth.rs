@@ -174,7 +174,7 @@ fn not_at_named_keeper(model: &Model<'_>, call: &Operation, id: &MessageId) -> O
 }
 
 /// calls.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds if "The node knows of a keeper that has
-/// not declined the message", or if the "ticket lists members, and none of those members has answered yet".
+/// not declined the message", or if the ticket "lists members to contact, and none of those members has answered yet".
 fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
     let own = &model.trace.processes[call.process];
     let member = model.member(call.process);
