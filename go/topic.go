@@ -104,7 +104,7 @@ func (t *Topic) waitWithLimit(ctx context.Context, call func(t *C.dtt_topic_t, l
 // up. To learn that the message has arrived, publish it with [Topic.Post] instead, and call [Topic.Confirm]. If the
 // context ends first, the message may still go out.
 //
-// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+// It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member holds
 // it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
 // [WithDeliveryRecent] (3 s).
 //

@@ -130,7 +130,7 @@ func (t *Topic) Get(key string) (*Value, error) {
 	return &value, nil
 }
 
-// Values catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter. In a filter, +
+// Values catches up with the neighbors and the responding keepers, and returns the values whose keys match a filter. In a filter, +
 // matches one level, and a final # zero or more. While no other member is there, it waits until the context ends.
 func (t *Topic) Values(ctx context.Context, filter string) (map[string]Value, error) {
 	return t.table(ctx, filter, func(t *C.dtt_topic_t, out **C.dtt_values_t, err why) status {

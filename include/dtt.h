@@ -731,7 +731,7 @@ dtt_status_t dtt_node_sync(const dtt_node_t *node,
 
 // Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
 //
-// It returns with the outcome "complete" once the node has caught up with the reachable members, and its new messages
+// It returns with the outcome "complete" once the node has caught up with the responding members, and its new messages
 // and values are confirmed. That covers the broadcasts and writes that were begun before the call. Otherwise it ends
 // after `timeout_ms` (which may be DTT_FOREVER), or earlier if it cannot finish. A topic without another member is
 // never complete.
@@ -745,6 +745,8 @@ dtt_status_t dtt_node_sync(const dtt_node_t *node,
 // answered on every topic, and is true even if that keeper has declined the message. So delete your own copy only
 // after dtt_topic_confirm has succeeded for one or more stores, or after a complete call with `delivery.keepers` set
 // to keepers other than this node.
+// That call covers only the messages published since the last call that was complete or reported a loss. It
+// covers messages of earlier runs only if the node has an intact log.
 //
 // A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds to
 // the time limit.
@@ -840,7 +842,7 @@ dtt_status_t dtt_topic_wait_joined(dtt_topic_t *topic, uint64_t timeout_ms, dtt_
 // It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot keep
 // up. To learn that the message has arrived, publish it with dtt_topic_post instead, and call dtt_topic_confirm.
 //
-// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+// It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member holds
 // it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
 // `delivery.recent` (3 s).
 //
@@ -1295,7 +1297,7 @@ dtt_status_t dtt_topic_post(dtt_topic_t *topic,
 //
 // The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
 // connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or being
-// dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable keeper would
+// dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no responding keeper would
 // accept the message, for a member without a log to deliver it. By default, such a member gets no message from more
 // than 3 s before its join. Leaves confirm nothing.
 //
@@ -1434,7 +1436,7 @@ dtt_status_t dtt_topic_get(const dtt_topic_t *topic,
                            dtt_value_t **out,
                            dtt_error_t **error);
 
-// Catches up with the neighbors and the reachable keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
+// Catches up with the neighbors and the responding keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
 // level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
 //
 // Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),

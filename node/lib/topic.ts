@@ -282,8 +282,8 @@ export class Topic implements AsyncIterable<Event> {
    * It resolves once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
    * keep up. To learn that the message has arrived, pass the id to `confirm`.
    *
-   * It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
-   * it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
+   * It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member
+   * holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
    * `delivery.recent` (3 s).
    *
    * Subscribers get an author's messages once and in order. That is the order of the calls, also if they are awaited
@@ -397,8 +397,8 @@ export class Topic implements AsyncIterable<Event> {
    * The argument `stores`, 1 by default, counts keepers, which are other members with a log. The call resolves once
    * that many are connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is
    * connected or being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no
-   * reachable keeper would accept the message, for a member without a log to deliver it. By default, such a member gets
-   * no message from more than 3 s before its join. Leaves confirm nothing.
+   * responding keeper would accept the message, for a member without a log to deliver it. By default, such a member
+   * gets no message from more than 3 s before its join. Leaves confirm nothing.
    *
    * `timeout` is in milliseconds, 30,000 by default. To wait for all of this node's new messages, use
    * `Node.syncReport`.
@@ -451,7 +451,7 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter. In a filter, `+` matches one
+   * Catches up with the neighbors and the responding keepers, and returns the values whose keys match a filter. In a filter, `+` matches one
    * level, and a final `#` zero or more. It rejects with `DTT_TIMEOUT` after `timeout` milliseconds, 30,000 by default, also if no other
    * member is there. With `wait: false` it returns what this node has now, which works offline.
    */

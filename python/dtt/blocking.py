@@ -65,7 +65,7 @@ class Topic(BaseTopic):
         It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
         keep up. To learn that the message has arrived, pass the id to :meth:`confirm`.
 
-        It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+        It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member
         holds it. See :meth:`dtt.Topic.broadcast` for the details.
 
         Raises:
@@ -197,7 +197,7 @@ class Topic(BaseTopic):
 
         The argument ``stores`` counts keepers, which are other members with a log. The call returns once that many are
         connected and have stored the message. If the topic may have no keeper, pass 0: the call then waits for one
-        keeper or, if no reachable keeper would accept the message, for a member without a log to deliver it. By
+        keeper or, if no responding keeper would accept the message, for a member without a log to deliver it. By
         default, such a member gets no message from more than 3 s before its join.
 
         To wait for all of this node's new messages, use :meth:`Node.sync_report`. See :meth:`dtt.Topic.confirm` for the
@@ -475,7 +475,7 @@ class Node(BaseNode):
     def sync_report(self, timeout: Duration) -> SyncReport:
         """Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
 
-        It returns with the outcome ``"complete"`` once the node has caught up with the reachable members, and its new
+        It returns with the outcome ``"complete"`` once the node has caught up with the responding members, and its new
         messages and values are confirmed. Otherwise it ends after ``timeout``, or earlier if it cannot finish. A topic
         without another member is never complete.
 

@@ -33,13 +33,13 @@ pub enum SyncOutcome {
     KeeperLost,
     /// This node's table has no room for the values of other members.
     TableFull,
-    /// No reachable member accepts one of this node's writes.
+    /// No responding member accepts one of this node's writes.
     ValuesUnconfirmed,
     /// A topic has closed, or this node was removed from it.
     TopicClosed,
     /// This node's log cannot be written.
     LogFailed,
-    /// No reachable member would take one of this node's messages. Only one call reports that.
+    /// No responding member would take one of this node's messages. Only one call reports that.
     MessagesLost,
 }
 

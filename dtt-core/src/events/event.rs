@@ -29,7 +29,7 @@ pub enum Event {
         count: u64,
     },
     /// The history is complete. Each message that `delivery.history` or `delivery.history_age` asks for, and that the neighbors and the
-    /// reachable keepers hold, has come or was reported as missed. The event comes once, also if there was no message, and never while
+    /// responding keepers hold, has come or was reported as missed. The event comes once, also if there was no message, and never while
     /// the node is alone. A queue that is made later has it at its beginning.
     ///
     /// If those members had too few messages, a later neighbor may have more. Those still come, and [`Message::replayed`] is true.

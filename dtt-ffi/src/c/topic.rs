@@ -131,7 +131,7 @@ pub unsafe extern "C" fn dtt_topic_wait_joined(
 /// It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot keep
 /// up. To learn that the message has arrived, publish it with dtt_topic_post instead, and call dtt_topic_confirm.
 ///
-/// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member holds
+/// It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member holds
 /// it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
 /// `delivery.recent` (3 s).
 ///

@@ -152,7 +152,7 @@ pub unsafe extern "C" fn dtt_topic_get(
     })
 }
 
-/// Catches up with the neighbors and the reachable keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
+/// Catches up with the neighbors and the responding keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
 /// level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
 ///
 /// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),

@@ -140,7 +140,7 @@ public final class Topic: Sendable {
     /// keep up. To learn that the message has arrived, publish it with ``post(_:)`` instead, and call
     /// ``confirm(_:stores:within:)``.
     ///
-    /// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+    /// It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member
     /// holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins
     /// within `delivery.recent` (3 s).
     ///
@@ -170,7 +170,7 @@ public final class Topic: Sendable {
     ///
     /// The argument `stores` counts keepers, which are other members with a log. The call returns once that many are
     /// connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or
-    /// being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable
+    /// being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no responding
     /// keeper would accept the message, for a member without a log to deliver it. By default, such a member gets no
     /// message from more than 3 s before its join. Leaves confirm nothing.
     ///
@@ -348,7 +348,7 @@ public final class Topic: Sendable {
         try native { try raw.value(key: key) }
     }
 
-    /// Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter, in the order of their
+    /// Catches up with the neighbors and the responding keepers, and returns the values whose keys match a filter, in the order of their
     /// keys. In a filter, `+` matches one level, and a final `#` zero or more. The result is no dictionary, since two keys with different
     /// bytes can be equal strings.
     ///

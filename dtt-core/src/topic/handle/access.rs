@@ -109,7 +109,7 @@ impl Topic {
 
     /// Removes a key permanently. Nothing that this node publishes afterward reaches it.
     ///
-    /// Its messages in the owner's log stay valid. After the call has returned, the owner adds those that reachable keepers hold.
+    /// Its messages in the owner's log stay valid. After the call has returned, the owner adds those that responding keepers hold.
     ///
     /// Any member but the owner may remove its own key, and so leave the topic. It first waits up to 10 s for other members to confirm
     /// its messages and values. If they have not, the call fails with `TIMEOUT`, and the node stays a member.

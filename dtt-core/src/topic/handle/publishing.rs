@@ -15,7 +15,7 @@ impl Topic {
     /// keep up. To learn that the message has arrived, publish it with [`Topic::post`] instead, and call
     /// [`Topic::confirm`].
     ///
-    /// It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+    /// It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member
     /// holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins
     /// within `delivery.recent` (3 s).
     ///

@@ -101,7 +101,7 @@ impl Topic {
         Ok(self.open_values()?.get(key))
     }
 
-    /// The values whose keys match a filter, once this node has all that its neighbors and the reachable keepers had at the call.
+    /// The values whose keys match a filter, once this node has all that its neighbors and the responding keepers had at the call.
     ///
     /// In a filter, `+` matches one level, and a final `#` zero or more. Fails with `TIMEOUT` after `limit`, which is the outcome if no other
     /// member is there. Fails with `UNSUPPORTED` if all those members are of releases without values, and with `REFUSED` if they have

@@ -184,7 +184,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     /**
      * Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
      *
-     * It returns with the outcome "complete" once the node has caught up with the reachable members, and its new
+     * It returns with the outcome "complete" once the node has caught up with the responding members, and its new
      * messages and values are confirmed. That covers the broadcasts and writes that were begun before the call.
      * Otherwise it ends after [timeout], or earlier if it cannot finish. A topic without another member is never
      * complete.
@@ -197,6 +197,8 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      * answered on every topic, and is true even if that keeper has declined the message. So delete your own copy only
      * after the topic's `confirm` has succeeded for one or more stores, or after a complete call with
      * `delivery.keepers` set to keepers other than this node.
+     * That call covers only the messages published since the last call that was complete or reported a loss. It
+     * covers messages of earlier runs only if the node has an intact log.
      *
      * A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds
      * to the time limit.

@@ -105,7 +105,7 @@ public sealed class NodeForJava {
     /**
      * Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
      *
-     * The future completes with the outcome "complete" once the node has caught up with the reachable members, and its
+     * The future completes with the outcome "complete" once the node has caught up with the responding members, and its
      * new messages and values are confirmed. Otherwise it ends after [timeout], or earlier if it cannot finish. A topic
      * without another member is never complete.
      *

@@ -58,7 +58,7 @@ public class Topic internal constructor(
      * It returns once the message is queued and, with a log, stored. It waits while the neighbors or the disk cannot
      * keep up. To learn that the message has arrived, publish it with [post] instead, and call [confirm].
      *
-     * It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+     * It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member
      * holds it. One that joins afterward gets it if it reads its log from a cursor, asks for a history, or joins within
      * `delivery.recent` (3 s).
      *
@@ -92,7 +92,7 @@ public class Topic internal constructor(
      *
      * The argument [stores] counts keepers, which are other members with a log. The call returns once that many are
      * connected and have stored the message. For 1, an earlier confirmation suffices while no keeper is connected or
-     * being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no reachable
+     * being dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no responding
      * keeper would accept the message, for a member without a log to deliver it. By default, such a member gets no
      * message from more than 3 s before its join. Leaves confirm nothing.
      *
@@ -239,7 +239,7 @@ public class Topic internal constructor(
     public operator fun get(key: String): Value? = native { raw.value(wellFormed("key", key)) }
 
     /**
-     * Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter. In a filter, `+` matches
+     * Catches up with the neighbors and the responding keepers, and returns the values whose keys match a filter. In a filter, `+` matches
      * one level, and a final `#` zero or more.
      *
      * @throws RequestException `UNSUPPORTED` if all those members are of releases without values, and `REFUSED` if they have more values

@@ -21,7 +21,7 @@ public sealed class TopicForJava {
      * The future completes once the message is queued and, with a log, stored. It waits while the neighbors or the disk
      * cannot keep up. To learn that the message has arrived, publish it with `post` instead, and call `confirm`.
      *
-     * It also succeeds without a neighbor. Other members can fetch the message later, as long as a reachable member
+     * It also succeeds without a neighbor. Other members can fetch the message later, as long as a responding member
      * holds it. See [Topic.broadcast] for the details.
      *
      * The future fails with a [DttException] for:
@@ -58,7 +58,7 @@ public sealed class TopicForJava {
      *
      * The argument [stores], 1 by default, counts keepers, which are other members with a log. The future completes
      * once that many are connected and have stored the message. If the topic may have no keeper, pass 0: the call then
-     * waits for one keeper or, if no reachable keeper would accept the message, for a member without a log to deliver
+     * waits for one keeper or, if no responding keeper would accept the message, for a member without a log to deliver
      * it. By default, such a member gets no message from more than 3 s before its join.
      *
      * The default [limit] is 30 s. To wait for all of this node's new messages, use [Node.syncReport]. See
