@@ -1,12 +1,12 @@
 //! A subscriber with a cursor: it replays the log, and then follows new commits.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use iroh_gossip::proto::DeliveryScope;
 
 use super::gate::{AuthorKeys, of_log};
 use crate::{
-    base::{ids::SessionId, probe, ranges::Ranges},
+    base::{ids::SessionId, probe, ranges::Ranges, time::sleep},
     events::{Event, Events, Gap, Queue},
     store::{Batch, Damaged, Entry, Log, LogIndex, LogReader, Stored},
 };
@@ -98,11 +98,11 @@ impl Reader {
     }
 
     /// Reads until the topic closes or the subscriber is dropped. `live` has the events that the log does not record.
-    pub(crate) async fn follow(mut self, live: Events) {
-        self.follow_until_end(live).await;
+    pub(crate) async fn follow(mut self, live: Events, gap_wait: Duration) {
+        self.follow_until_end(live, gap_wait).await;
     }
 
-    async fn follow_until_end(&mut self, mut live: Events) -> Option<()> {
+    async fn follow_until_end(&mut self, mut live: Events, gap_wait: Duration) -> Option<()> {
         let mut status = self.log.status();
         let mut has_ended = false;
         let mut is_open = true;
@@ -115,6 +115,7 @@ impl Reader {
             self.report_lag().await?;
             if let Some(caught_up) = caught_up.filter(|it| it.position <= self.position) {
                 has_ended = true;
+                self.await_repairs(&mut live, gap_wait).await?;
                 if caught_up.is_partial {
                     self.push(&[Event::Lagged(None)]).await?;
                 }
@@ -200,6 +201,30 @@ impl Reader {
                 self.seen.retain(|id, _| held.sessions.contains_key(id));
             }
         });
+    }
+
+    /// A program may exit at `HistoryEnd`, and has by then saved a cursor behind the damaged entries. So their repairs have to come first.
+    /// The node's catch-up cannot ensure that, because it may have ended before this reader found the damage.
+    async fn await_repairs(&mut self, live: &mut Events, gap_wait: Duration) -> Option<()> {
+        let mut status = self.log.status();
+        let mut timeout = pin!(sleep(gap_wait));
+        loop {
+            self.read_repaired().await?;
+            if self.damaged.is_empty() {
+                return Some(());
+            }
+
+            tokio::select! {
+                changed = status.changed() => changed.ok()?,
+                event = live.next() => match event {
+                    Some(event) => self.push(&[event]).await?,
+                    // The topic has closed, and fetches nothing more.
+                    None => return self.read_repaired().await,
+                },
+                () = &mut timeout => return self.read_repaired().await,
+                () = self.queue.closed() => return None,
+            }
+        }
     }
 
     /// Delivers damaged messages that were fetched again. They carry the current cursor, since their own would rewind the application.

@@ -8,6 +8,7 @@ use dtt_core::{
     ErrorKind, Event,
     simulation::pages::{Commit, Walk},
 };
+use futures_util::StreamExt;
 use tokio::time::sleep;
 
 use crate::{
@@ -116,6 +117,61 @@ async fn damage_each_page(mut world: World, damage: fn(&Machine, usize)) {
         }
         assert_eq!(refusals, 2, "the header, and the list of tables");
     }
+}
+
+/// The sorted numbers of the messages that a program gets if it exits at `HistoryEnd`.
+async fn read_history(member: &Member) -> Vec<u32> {
+    let mut events = member.subscribe_after(0).await;
+    let mut numbers = Vec::new();
+    loop {
+        match events.next().await.unwrap() {
+            Event::Received(message) => numbers.push(number(&message)),
+            Event::HistoryEnd => break,
+            _ => {}
+        }
+    }
+    numbers.sort_unstable();
+    numbers
+}
+
+#[test]
+fn history_end_follows_the_repair_of_damaged_messages() {
+    // The subscriber finds the damage while the node catches up, or afterward.
+    for delay in [0.0, 30.0] {
+        simulate(async move |mut world| {
+            let (first, machine, second) = two_keepers(&mut world).await;
+            second.exit().await;
+            zero(&machine, pages_of(&machine, "entries")[3]);
+
+            let second = machine.start().await.join_with(&first.invitation(), with_log()).await;
+            sleep(seconds(delay)).await;
+            let reads_all = async { assert_eq!(read_history(&second).await, Vec::from_iter(0..COUNT), "{delay}") };
+            assert_within(millis(reads_all).await, 0..4000);
+            assert!(second.topic.stats().stored_damaged > 0);
+        });
+    }
+}
+
+#[test]
+fn history_end_waits_for_an_impossible_repair_until_the_gap_wait_or_the_close() {
+    simulate(async |mut world| {
+        let (first, machine, second) = two_keepers(&mut world).await;
+        second.exit().await;
+        zero(&machine, pages_of(&machine, "entries")[3]);
+        let second = machine.meet(&first).await;
+        sleep(seconds(30.0)).await;
+        first.exit().await;
+
+        let reads_rest = async || assert!(read_history(&second).await.len() < COUNT as usize);
+        assert_within(millis(reads_rest()).await, 5000..5500);
+
+        let closes = async {
+            sleep(seconds(1.0)).await;
+            second.call(|topic| async move { topic.close().await }).await;
+        };
+        let (waited, ()) = tokio::join!(millis(reads_rest()), closes);
+        assert_within(waited, 1000..3500);
+    });
 }
 
 #[test]
