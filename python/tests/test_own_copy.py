@@ -62,4 +62,5 @@ def test_with_a_named_keeper_a_complete_sync_means_stored(testnet: dtt.Testnet, 
 
         topic.post(DECLINED)
         assert node.sync_report(PATIENCE).outcome == "messages_lost"
+        assert node.sync_report(PATIENCE).outcome == "complete", "a later call does not cover the lost message"
         assert stored(kept) == [ACCEPTED]
