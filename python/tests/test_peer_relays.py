@@ -77,15 +77,16 @@ def test_a_peers_relay_gets_its_token_in_a_header_and_is_never_probed(testnet: d
                 theirs.authorizations.clear()
                 theirs.probes = 0
 
-                await guest.join(ticket)
-                await until(lambda: theirs.authorizations)
-                assert set(theirs.authorizations) == {"Bearer se+same"}
+                # A topic without a reference closes, perhaps before its first dial.
+                async with guest.join(ticket):
+                    await until(lambda: theirs.authorizations)
+                    assert set(theirs.authorizations) == {"Bearer se+same"}
 
-                # A resumed node begins with a round of probes, in which each relay is tried three times.
-                await guest.suspend()
-                own.probes = 0
-                await guest.resume()
-                await until(lambda: own.probes >= 3)
-                assert theirs.probes == 0
+                    # A resumed node begins with a round of probes, in which each relay is tried three times.
+                    await guest.suspend()
+                    own.probes = 0
+                    await guest.resume()
+                    await until(lambda: own.probes >= 3)
+                    assert theirs.probes == 0
 
     asyncio.run(main())
