@@ -8,7 +8,6 @@ use dtt_core::{
     ErrorKind, Event,
     simulation::pages::{Commit, Walk},
 };
-use futures_util::StreamExt;
 use tokio::time::sleep;
 
 use crate::{
