@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { PACKAGE, serve, startServices } from '../tools/services.js';
-import { BROWSER, launch, open, PAGE, python } from './browser.js';
+import { BROWSER, launch, open, PAGE, python, until } from './browser.js';
 import { startProxy } from './proxy.js';
 
 const names = readdirSync(join(PACKAGE, 'dist')).filter((name) => !name.endsWith('.ts'));
@@ -38,7 +38,7 @@ console.log(`first message, from the start of loading with an empty cache: ${tim
 
 // As over the internet, a WebSocket takes some round trips to open.
 const relay = Object.assign(await startProxy(services.relay.url), { upgradeDelay: 300 });
-async function timed(what, prepare, event) {
+async function timed(what, prepare, event, beforeClose) {
   const [member, page] = [await python(services, `relays=${relay.url}`), await open(browser, url)];
   await page.evaluate((it) => enter(...it), [member.ticket, { relays: [relay.url] }]);
   await member('until(topic.members)');
@@ -46,11 +46,15 @@ async function timed(what, prepare, event) {
   const began = performance.now();
   await member(event);
   console.log(`${what}: ${Math.round(performance.now() - began)} ms`);
+  await beforeClose?.(page);
   if (!page.isClosed()) await page.close();
 }
 const GONE = 'until(lambda: not topic.members())';
+// While a tab navigates, `page.close` may never return. An evaluation fails if the old document goes away meanwhile.
+const hasNewDocument = () => !globalThis.topic && document.readyState === 'complete';
+const navigated = (page) => until(() => page.evaluate(hasNewDocument).catch(() => false));
 for (const way of ['location.reload()', 'location.assign("/other.html")']) {
-  await timed(`gone after ${way}`, (page) => page.evaluate(`void setTimeout(() => ${way})`), GONE);
+  await timed(`gone after ${way}`, (page) => page.evaluate(`void setTimeout(() => ${way})`), GONE, navigated);
 }
 await timed('gone after closing the tab', (page) => page.close({ runBeforeUnload: true }), GONE);
 for (const seconds of [5, 40]) {
