@@ -77,24 +77,18 @@ def serve(world: World, system: str) -> tuple[Host, Host, str]:
     return keeper, devices, contact
 
 
-def processor_ms(host: Host) -> float:
-    """Of all its threads, also those that have ended."""
-    # The clock id of clock_getcpuclockid(3) on Linux.
-    return time.clock_gettime(~int(host.proc.name) << 3 | 2) * 1e3
-
-
 def traffic(host: Host) -> int:
     return host.bytes_sent() + host.bytes_received()
 
 
 def jobs(world: World, system: str, count: int) -> Figures:
     keeper, devices, contact = serve(world, system)
-    before = processor_ms(devices), processor_ms(keeper), traffic(keeper)
+    before = devices.processor_ms(), keeper.processor_ms(), traffic(keeper)
     succeeded = devices.ask("run_jobs", count=count, contact=contact, options=LEAF)
     return {
         "succeed": succeeded,
-        "ms for a job": (processor_ms(devices) - before[0]) / count,
-        "keeper's ms for a job": (processor_ms(keeper) - before[1]) / count,
+        "ms for a job": (devices.processor_ms() - before[0]) / count,
+        "keeper's ms for a job": (keeper.processor_ms() - before[1]) / count,
         "keeper's kB for a job": (traffic(keeper) - before[2]) / count / 1e3,
     }
 
@@ -107,14 +101,14 @@ def sensors(world: World, system: str, count: int) -> Figures:
     for kind in ("message", "value"):
         # A sensor's first reading begins its session, or looks its key up.
         devices.ask("report", seconds=PERIOD, as_values=kind == "value")
-        before = processor_ms(keeper), traffic(keeper)
+        before = keeper.processor_ms(), traffic(keeper)
         devices.ask("report", seconds=PERIOD, as_values=kind == "value")
-        figures[f"keeper's ms for a {kind}"] = (processor_ms(keeper) - before[0]) / count
+        figures[f"keeper's ms for a {kind}"] = (keeper.processor_ms() - before[0]) / count
         figures[f"keeper's kB for a {kind}"] = (traffic(keeper) - before[1]) / count / 1e3
     figures["keeper's KiB of memory for a sensor"] = (keeper.resident_mib() - empty) * 1024 / count
-    before = processor_ms(keeper), traffic(keeper)
+    before = keeper.processor_ms(), traffic(keeper)
     time.sleep(IDLE)
-    figures["keeper's idle ms a minute for a sensor"] = (processor_ms(keeper) - before[0]) / count * 60 / IDLE
+    figures["keeper's idle ms a minute for a sensor"] = (keeper.processor_ms() - before[0]) / count * 60 / IDLE
     figures["keeper's idle MB a day for a sensor"] = (traffic(keeper) - before[1]) / count * 86_400 / IDLE / 1e6
     return figures
 
@@ -130,12 +124,12 @@ def confirmations(world: World, system: str, count: int) -> Figures:
     for started in range(0, count, 100):
         devices.ask("add", count=min(100, count - started), contact=contact, options=LEAF)
     time.sleep(PERIOD)
-    before = processor_ms(keeper)
+    before = keeper.processor_ms()
     time.sleep(PERIOD)
-    figures = {"keeper's idle % of a core": (processor_ms(keeper) - before) / PERIOD / 10}
-    before = processor_ms(keeper)
+    figures = {"keeper's idle % of a core": (keeper.processor_ms() - before) / PERIOD / 10}
+    before = keeper.processor_ms()
     figures["ms until confirmed"] = devices.ask("time_readings", count=RATE * PERIOD, seconds=PERIOD)
-    figures["keeper's ms for a message"] = (processor_ms(keeper) - before) / (RATE * PERIOD)
+    figures["keeper's ms for a message"] = (keeper.processor_ms() - before) / (RATE * PERIOD)
     figures["one in a loop, messages/s"] = devices.ask("publish_in_loops", count=1, seconds=PERIOD / 2)
     figures["all in a loop, messages/s"] = devices.ask("publish_in_loops", count=count, seconds=PERIOD / 2)
     figures["keeper's MiB"] = keeper.resident_mib()
@@ -148,7 +142,7 @@ def counters(server: Host, devices: Host) -> Figures:
     link_packets = link.packets_sent + link.packets_received
     link_bytes = link.bytes_sent + link.bytes_received - ETHERNET_HEADER * link_packets
     return {
-        "server ms": processor_ms(server),
+        "server ms": server.processor_ms(),
         "written": server.bytes_written(),
         "packets": link_packets + loopback.packets_sent,
         "bytes": link_bytes + loopback.bytes_sent,

@@ -80,15 +80,21 @@ class Host:
                 counts[thread.name] = int(status.split("\nvoluntary_ctxt_switches:")[1].split()[0])
         return counts
 
+    def processor_ms(self) -> float:
+        """Of all its threads, also those that have ended."""
+        # The clock id of clock_getcpuclockid(3) on Linux.
+        return time.clock_gettime(~int(self.proc.name) << 3 | 2) * 1e3
+
     def resident_mib(self) -> float:
         return int((self.proc / "status").read_text().split("\nVmRSS:")[1].split()[0]) / 1024
 
 
 class World(contextlib.ExitStack):
-    """The members of one system on one link."""
+    """The members of one system on one link. dtt's members load ``library``, or else the file in $LIBDTT."""
 
-    def __init__(self, system: str, link: str) -> None:
+    def __init__(self, system: str, link: str, library: Path | None = None) -> None:
         super().__init__()
+        self.environment = {**os.environ, "LIBDTT": str(library)} if library else None
         self.system, self.link = system, LINKS[link]
         self.contacts: list[str] = []
         self.spaces: list[str] = []
@@ -127,8 +133,10 @@ class World(contextlib.ExitStack):
 
     def start(self, *command: object) -> Host:
         pipe = subprocess.PIPE
-        self.processes.append(subprocess.Popen(list(map(str, command)), stdin=pipe, stdout=pipe, text=True, cwd=BUILD))
-        return Host(self.processes[-1])
+        words = list(map(str, command))
+        process = subprocess.Popen(words, stdin=pipe, stdout=pipe, text=True, cwd=BUILD, env=self.environment)
+        self.processes.append(process)
+        return Host(process)
 
     def end(self) -> None:
         # All stop first, so that none complains of another's end.

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import statistics
 import tempfile
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import pairwise
 
 import cost
 from hosts import Host, World
@@ -45,11 +47,59 @@ def per_second(heard: Sequence[Sequence[int]]) -> float:
     return len(heard) / (heard[-1][1] - heard[0][0]) * 1e9 if heard else 0
 
 
-def rate(world: World, size: int, count: int, options: str = "delivery.batch_signatures=false") -> Figures:
-    sender, receiver = world.members(2, f"event_capacity={count},{options}")
+def collect(world: World, receiver: Host, count: int, since: int) -> list[tuple[int, int]]:
+    """When each message of one author was sent and when it came, in the order of arrival. Call it after ``wait_for``.
+
+    Raises ``ValueError`` unless exactly ``count`` messages that were sent after ``since`` came once and in order.
+    """
+
+    def take() -> list[tuple[int, int]]:
+        return [(sent, came) for sent, came in receiver.ask("take") if sent >= since]
+
+    heard = take()
+    if len(heard) < count:
+        # ``wait_for`` returns too early if it has counted a late greeting from ``World.members``.
+        time.sleep(1)
+        heard += take()
+    if len(heard) != count:
+        raise ValueError(f"{len(heard)} of {count} messages came")
+
+    sent_times = [sent for sent, _ in heard]
+    if world.system == "gossipsub":
+        # It promises no order, and verifies messages in parallel. So it is only checked for duplicates.
+        sent_times.sort()
+    if any(earlier >= later for earlier, later in pairwise(sent_times)):
+        raise ValueError("messages came twice or out of order")
+    return heard
+
+
+def processor_per_message(sender: Host, receiver: Host, count: int) -> Callable[[], Figures]:
+    """Starts to measure, and returns the function that stops. The time includes the members' own Python or Go."""
+    hosts = {"sender": sender, "receiver": receiver}
+    before = {role: host.processor_ms() for role, host in hosts.items()}
+
+    def stop() -> Figures:
+        spent = {role: host.processor_ms() - before[role] for role, host in hosts.items()}
+        spent["both"] = sum(spent.values())
+        return {f"processor µs for a message, {role}": ms * 1e3 / count for role, ms in spent.items()}
+
+    return stop
+
+
+def burst(world: World, sender: Host, receiver: Host, size: int, count: int) -> Figures:
+    """The sender publishes as fast as it can."""
+    began = time.time_ns()
+    stop = processor_per_message(sender, receiver, count)
     sender.ask("send", size=size, count=count)
     receiver.wait_for(count, 30)
-    return {"messages/s": per_second(receiver.ask("take"))}
+    costs = stop()
+    heard = collect(world, receiver, count, began)
+    return {"messages/s": per_second(heard)} | costs
+
+
+def rate(world: World, size: int, count: int, options: str = "delivery.batch_signatures=false") -> Figures:
+    sender, receiver = world.members(2, f"event_capacity={count},{options}")
+    return burst(world, sender, receiver, size, count)
 
 
 def memory(world: World) -> Figures:
@@ -76,12 +126,35 @@ def memory(world: World) -> Figures:
     return figures
 
 
-def flow(world: World, size: int, volume: int = 25_000_000, seconds: float = 4) -> Figures:
-    """Publishes on a new connection, until the volume has come or the time is over."""
+def transfer(world: World, size: int, count: int) -> list[tuple[int, int]]:
+    """Publishes on a new connection, and waits for all messages."""
     sender, receiver = world.members(2, "event_capacity=65536")
-    sender.tell("send", size=size, count=(count := min(volume // size, 60_000)))
-    receiver.wait_for(count, seconds)
-    return {"MB/s": per_second(receiver.ask("take")) * size / 1e6}
+    began = time.time_ns()
+    sender.tell("send", size=size, count=count)
+    receiver.wait_for(count, 60)
+    return collect(world, receiver, count, began)
+
+
+def flow(world: World, size: int, volume: int = 25_000_000, seconds: float = 4) -> Figures:
+    """A short transfer on a new connection, with its slow start. It counts what comes in the first ``seconds``."""
+    heard = transfer(world, size, min(volume // size, 60_000))
+    end = heard[0][0] + seconds * 1e9
+    in_time = [(sent, came) for sent, came in heard if came <= end]
+    return {"MB/s": per_second(in_time) * size / 1e6}
+
+
+def steady(world: World, size: int, volume: int = 96 << 20) -> Figures:
+    """The rate of a long transfer after slow start, and the delay until the first message comes."""
+    count = volume // size
+    heard = transfer(world, size, count)
+    began = min(sent for sent, _ in heard)
+    arrivals = [(came - began) / 1e9 for _, came in heard]
+
+    # The first third contains slow start. At the end, messages that were fetched in parallel finish close together.
+    numbers = range(count // 3, count * 11 // 12)
+    # Large messages come in groups. A fitted line depends less on where a group ends than two single arrivals do.
+    line = statistics.linear_regression(numbers, [arrivals[number] for number in numbers])
+    return {"MB/s": size / line.slope / 1e6, "ms until the first message": arrivals[0] * 1e3}
 
 
 def shared(world: World, size: int = 100_000, seconds: float = 20) -> Figures:
@@ -115,18 +188,73 @@ def log(world: World, count: int = 20_000) -> Figures:
     author.wait_for(count, 20)
     time.sleep(4)  # longer than delivery.recent
     newcomer, began = world.join(f"log.path={folder}/newcomer"), time.time_ns()
-    newcomer.wait_for(count, 20)
-    return {"MB/s": per_second([(began, came) for _, came in newcomer.ask("take")]) * 256 / 1e6}
+    stop = processor_per_message(author, newcomer, count)
+    newcomer.wait_for(count, 30)
+    costs = stop()
+    heard = collect(world, newcomer, count, since=0)
+    return {"MB/s": per_second([(began, came) for _, came in heard]) * 256 / 1e6} | costs
 
 
 def single(world: World, size: int) -> Figures:
     """One message after the other. The best possible is half a round trip."""
     (sender, receiver), delays = world.members(2), []
     for _ in range(15):
+        began = time.time_ns()
         sender.ask("send", size=size, count=1)
         receiver.wait_for(1, 20)
-        delays += [(came - sent) / 1e6 for sent, came in receiver.ask("take")]
+        delays += [(came - sent) / 1e6 for sent, came in collect(world, receiver, 1, began)]
     return {"ms": quantile(delays, 0.5)}
+
+
+def paced(world: World, sender: Host, receivers: list[Host], count: int, gap: float) -> list[list[float]]:
+    """The delays of messages of 256 bytes at each receiver, in milliseconds.
+
+    The receivers get no command while the sender publishes, since answering it would delay a message.
+    """
+    began = time.time_ns()
+    sender.ask("send", size=256, count=count, gap=gap)
+    time.sleep(gap)
+    delays = []
+    for receiver in receivers:
+        receiver.wait_for(count, 10)
+        heard = collect(world, receiver, count, began)
+        delays.append([(came - sent) / 1e6 for sent, came in heard])
+    return delays
+
+
+def lone(world: World) -> Figures:
+    """Messages with pauses between them, on a link whose own delay is too short to hide that of the members."""
+    sender, receiver = world.members(2)
+    (delays,) = paced(world, sender, [receiver], count=100, gap=0.05)
+    return {"p50 ms": quantile(delays, 0.5), "p90 ms": quantile(delays, 0.9)}
+
+
+def group(world: World, members: int) -> Figures:
+    """Members with default options take turns to send. The first round warms up.
+
+    No system reports hops. A pair counts as two hops if its median delay is at least twice the link's.
+    So the count also includes neighbors whose messages take a detour, or are announced first and then fetched.
+    """
+    assert world.link is not None
+    two_hops_ms = 2 * world.link[0]
+    hosts = world.members(members)
+    time.sleep(3)
+    for host in hosts:
+        host.ask("take")
+
+    for count in 5, 15:
+        pairs = []
+        for sender in hosts:
+            receivers = [host for host in hosts if host is not sender]
+            pairs += paced(world, sender, receivers, count, gap=0.1)
+
+    delays = [delay for pair in pairs for delay in pair]
+    slow_pairs = sum(quantile(pair, 0.5) >= two_hops_ms for pair in pairs)
+    return {
+        "p50 ms": quantile(delays, 0.5),
+        "p99 ms": quantile(delays, 0.99),
+        "% of pairs with the delay of two hops": 100 * slow_pairs / len(pairs),
+    }
 
 
 def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12, options: str = "") -> Figures:
@@ -200,9 +328,7 @@ def removal(world: World) -> Figures:
 def team_rate(world: World, is_managed: bool, count: int = 30_000) -> Figures:
     owner, (receiver,), _ = team(world, [1], is_managed)
     time.sleep(1)
-    owner.ask("send", size=256, count=count)
-    receiver.wait_for(count, 30)
-    return {"messages/s": per_second(receiver.ask("take"))}
+    return burst(world, owner, receiver, 256, count)
 
 
 def counted(
@@ -238,12 +364,14 @@ ROWS = [
         Row("far", name, partial(flow, size=size), (*USUAL, "dtt-bbr"), runs=3 if name == "1 MiB" else 1)
         for name, size in SIZES.items()
     ),
+    *(Row("far", f"steady, {name}", partial(steady, size=SIZES[name]), runs=3) for name in ("8 KB", "1 MiB")),
     Row("far", "a request of 16 MB", partial(request, megabytes=16), (*USUAL, "dtt-bbr")),
     Row("far", "catching up a log", log, ("dtt", "tcp"), runs=3),
     *(
         Row("far", f"one message of {name}", partial(single, size=SIZES[name]), runs=3)
         for name in ("3 KB", "8 KB", "100 KB")
     ),
+    Row("far", "a group of five", partial(group, members=5), runs=3),
     Row("far", "12 members who all send, neighbors=11", partial(swarm, options="neighbors=11"), PUB_SUB, runs=3),
     Row("far", "12 members who all send", swarm, ("dtt", "tcp")),
     Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr"), runs=3),
@@ -267,5 +395,8 @@ ROWS = [
         runs=3,
     ),
     Row("near", "8 KB", partial(rate, size=8000, count=4000)),
+    Row("near", "from a log, 256 B", partial(team_rate, is_managed=False), ("dtt",), runs=3),
+    Row("near", "catching up a log", log, ("dtt", "tcp"), runs=3),
+    Row("near", "one message of 256 B", lone, runs=3),
     Row("near", "memory", memory, ("dtt",)),
 ]
