@@ -407,3 +407,23 @@ impl Facts for Messages<'_> {
         self.evidence.links.is_isolated()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beyond_the_limit_the_keeper_that_has_confirmed_least_is_forgotten() {
+        let id = SessionId { author: [0; 32], session: 1, signed: true };
+        let only = |number: u8| Ranges::of(number.into(), u64::from(number) + 1);
+        let mut ledger = Ledger::default();
+        for keeper in 0..64 {
+            ledger.name_receipt(id, [keeper; 32], &only(keeper));
+        }
+        assert!(ledger.is_confirmed_without(&[], &id, &Ranges::of(0, 64)));
+
+        ledger.name_receipt(id, [64; 32], &only(64));
+        assert!(!ledger.is_confirmed_without(&[], &id, &only(0)));
+        assert!(ledger.is_confirmed_without(&[], &id, &Ranges::of(1, 65)));
+    }
+}
