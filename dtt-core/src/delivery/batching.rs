@@ -1,4 +1,6 @@
 //! Signs a message only when gossip takes it, together with all that are queued by then.
+//!
+//! If each caller signed its own message, a burst would leave at the pace of signing, and every few messages would wake both nodes.
 
 use std::{collections::VecDeque, sync::Mutex};
 
@@ -19,16 +21,16 @@ use crate::{
 pub(super) struct Batcher {
     topic: TopicId,
     key: SigningKey,
+    /// Whether the messages of a batch share one signature, which the earliest versions refuse.
+    shares_signatures: bool,
     /// What gossip has not taken yet. Locked before `drafts`, which stays open while a batch is signed.
     signed: Mutex<VecDeque<Bytes>>,
     drafts: Mutex<Vec<(Head, Bytes)>>,
-    /// The envelope that was signed last.
-    pub(super) last: Mutex<Bytes>,
 }
 
 impl Batcher {
-    pub(super) fn new(topic: TopicId, key: SigningKey) -> Self {
-        Self { topic, key, signed: Mutex::default(), drafts: Mutex::default(), last: Mutex::default() }
+    pub(super) fn new(topic: TopicId, key: SigningKey, shares_signatures: bool) -> Self {
+        Self { topic, key, shares_signatures, signed: Mutex::default(), drafts: Mutex::default() }
     }
 
     pub(super) fn push(&self, head: Head, content: Bytes) {
@@ -44,9 +46,11 @@ impl Batcher {
     pub(super) fn flush(&self, update: impl FnOnce(&dyn Fn(&mut Replica))) {
         let mut signed = self.signed.lock().unpoisoned();
         let drafts = std::mem::take(&mut *self.drafts.lock().unpoisoned());
-        let envelopes = Envelope::sign_all(&self.topic, &self.key, &drafts);
-        let Some(last) = envelopes.last() else { return };
-        self.last.lock().unpoisoned().clone_from(last);
+        if drafts.is_empty() {
+            return;
+        }
+
+        let envelopes = self.sign(&drafts);
         update(&|replica| {
             for ((head, content), envelope) in drafts.iter().zip(&envelopes) {
                 let id = SessionId { session: head.session, ..replica.own() };
@@ -54,5 +58,12 @@ impl Batcher {
             }
         });
         signed.extend(envelopes);
+    }
+
+    fn sign(&self, drafts: &[(Head, Bytes)]) -> Vec<Bytes> {
+        if self.shares_signatures {
+            return Envelope::sign_all(&self.topic, &self.key, drafts);
+        }
+        drafts.iter().map(|(head, content)| Envelope::sign(&self.topic, &self.key, head, content)).collect()
     }
 }

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned, time::timeout},
     config::TopicConfig,
-    gossip::{MAX_PUSH, Membership, Permit, Sender, frame::max_content},
+    gossip::{MAX_PUSH, Membership, OnSent, Permit, Sender, frame::max_content},
     store::{Log, Stored},
     wire::{
         TopicId,
@@ -87,8 +87,14 @@ impl Publisher {
         self.max_inline.max(self.delivery.payloads.max())
     }
 
-    /// Hands a message to the gossip layer when that and the log have capacity. Returns its envelope, and its session and number.
-    pub(crate) async fn publish(&self, sender: &Sender, content: Bytes, scope: Scope) -> Result<(Bytes, (u64, u64))> {
+    /// Hands a message to the gossip layer when that and the log have capacity. Returns its session and number.
+    pub(crate) async fn publish(
+        &self,
+        sender: &Sender,
+        content: Bytes,
+        scope: Scope,
+        on_sent: OnSent,
+    ) -> Result<(u64, u64)> {
         let Delivery { payloads, log, .. } = &*self.delivery;
         if matches!(scope, Scope::Swarm) {
             if let Some(limit) = self.session_check.filter(|_| self.delivery.replica().awaits_first_index()) {
@@ -109,19 +115,22 @@ impl Publisher {
         let has_room_for_proof =
             matches!(scope, Scope::Swarm) && content.len() + Envelope::MAX_PROOF <= self.max_inline;
         if let Some(batcher) = self.delivery.batcher.as_ref().filter(|_| has_room_for_proof) {
-            return Ok(self.defer(batcher, content, permit));
+            return Ok(self.defer(batcher, content, permit, on_sent));
         }
-        self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
-            Some(payload) => {
-                let delivery = self.delivery.clone();
-                let on_push = move |to: EndpointId| {
-                    delivery.payloads.served.add(1);
-                    Client::payload_taken(&delivery, to.as_bytes(), &payload);
-                };
-                permit.push(&message, &content, Box::new(on_push));
-            }
-            None => permit.send(message),
-        })
+        let (envelope, id) =
+            self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
+                Some(payload) => {
+                    let delivery = self.delivery.clone();
+                    let on_push = move |to: EndpointId| {
+                        delivery.payloads.served.add(1);
+                        Client::payload_taken(&delivery, to.as_bytes(), &payload);
+                    };
+                    permit.push(&message, &content, Box::new(on_push));
+                }
+                None => permit.send(message),
+            })?;
+        on_sent(envelope);
+        Ok(id)
     }
 
     /// Builds the next envelope and sends it under the lock, so that messages leave in sequence. Returns it with its sequence number.
@@ -156,8 +165,8 @@ impl Publisher {
         Ok((message, (session, number)))
     }
 
-    /// Numbers a message that is signed when its turn comes. The envelope that it returns, as a sample for discovery, is an earlier one.
-    fn defer(&self, batcher: &Batcher, content: Bytes, permit: Permit<'_>) -> (Bytes, (u64, u64)) {
+    /// Numbers a message that is signed when its turn comes.
+    fn defer(&self, batcher: &Batcher, content: Bytes, permit: Permit<'_>, on_sent: OnSent) -> (u64, u64) {
         let mut author = self.author.lock().unpoisoned();
         self.renew_session(&mut author);
         let head = author.draft(unix_ms());
@@ -167,8 +176,8 @@ impl Publisher {
         if head.number == 0 {
             delivery.sign_drafts();
         }
-        permit.defer(Box::new(move || delivery.take_signed()));
-        (batcher.last.lock().unpoisoned().clone(), (head.session, head.number))
+        permit.defer(Box::new(move || delivery.take_signed().inspect(|envelope| on_sent(envelope.clone()))));
+        (head.session, head.number)
     }
 
     /// Begins another session if a peer has other messages under this one's numbers, as after a restored snapshot, or if another process

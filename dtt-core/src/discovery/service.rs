@@ -46,7 +46,7 @@ pub(crate) trait RedialPolicy: Send + Sync {
 
 pub(crate) struct Discovery {
     pub(crate) context: Context,
-    pub(crate) samples: Samples,
+    pub(crate) samples: Arc<Samples>,
     pub(super) membership: Arc<Membership>,
     pub(super) counters: Arc<TopicCounters>,
     pub(super) search: Search,
@@ -64,7 +64,7 @@ impl Discovery {
         tracing::info!(target: "dtt::topic", "joining {}", Details::now(&context, []));
         Self {
             context,
-            samples: Samples::default(),
+            samples: Arc::default(),
             joins: Joins::new(membership.clone()),
             membership,
             counters,

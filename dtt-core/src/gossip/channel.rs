@@ -46,6 +46,9 @@ pub(super) enum Content {
 /// Makes a message when gossip is ready to send it.
 pub(crate) type Deferred = Box<dyn FnOnce() -> Option<Bytes> + Send>;
 
+/// Called with a message's bytes as gossip gets them.
+pub(crate) type OnSent = Box<dyn FnOnce(Bytes) + Send>;
+
 /// Called with each neighbor to which a payload is pushed.
 pub(crate) type OnPush = Box<dyn Fn(EndpointId) + Send>;
 

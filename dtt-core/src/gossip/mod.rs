@@ -45,7 +45,7 @@ mod validation;
 pub(crate) use self::neighbor_kind::NeighborKind;
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    channel::{Permit, Sender},
+    channel::{OnSent, Permit, Sender},
     hyparview::{MAX_LEAVES, Role},
     membership::{Membership, TopicSender},
     neighborhood::Neighborhood,

@@ -24,7 +24,7 @@ use crate::{
         findings::{Findings, KnownKeeper},
     },
     events::Event,
-    gossip::{NeighborKind, Role},
+    gossip::{NeighborKind, OnSent, Role},
     peers::{Admission, Control, Handlers, V2Topic, stream_auth::StreamAuth},
     presence::Presence,
     requests::{Balancer, RequestServer},
@@ -184,8 +184,8 @@ impl Outbound for Features {
         }
     }
 
-    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>> {
-        self.publisher.publish(&self.sender, content, scope).boxed()
+    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<(u64, u64)>> {
+        self.publisher.publish(&self.sender, content, scope, on_sent).boxed()
     }
 
     fn features(&self) -> Option<&Features> {

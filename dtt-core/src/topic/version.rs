@@ -22,7 +22,7 @@ use crate::{
         findings::{Findings, KnownKeeper},
     },
     events::Event,
-    gossip::{Gossip, NeighborKind, TopicSender},
+    gossip::{Gossip, NeighborKind, OnSent, TopicSender},
     requests::Windows,
     stats::TopicStats,
 };
@@ -57,8 +57,8 @@ pub(crate) trait Outbound: Debug + Send + Sync {
     /// The most bytes of content.
     fn max_size(&self, scope: Scope) -> usize;
 
-    /// Returns the bytes that the gossip layer got, and the message's session and number.
-    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>>;
+    /// Returns the message's session and number. The message may be signed, and `on_sent` called, only after that.
+    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<(u64, u64)>>;
 
     /// What only version 2 topics offer.
     fn features(&self) -> Option<&Features> {

@@ -11,7 +11,7 @@ use iroh_gossip::{api, proto::Scope};
 use crate::{
     base::error::Result,
     events::Event,
-    gossip::{Membership, TopicSender, frame::max_content},
+    gossip::{Membership, OnSent, TopicSender, frame::max_content},
     topic::{Inbound, NodeServices, Outbound, Parts, Stack, Version},
     wire::TopicKeys,
 };
@@ -47,9 +47,13 @@ impl Outbound for Plain {
         self.max_size
     }
 
-    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>> {
-        async move { self.membership.sender()?.broadcast(content.clone(), scope).await.map(|()| (content, (0, 0))) }
-            .boxed()
+    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<(u64, u64)>> {
+        async move {
+            self.membership.sender()?.broadcast(content.clone(), scope).await?;
+            on_sent(content);
+            Ok((0, 0))
+        }
+        .boxed()
     }
 }
 

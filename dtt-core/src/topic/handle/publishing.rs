@@ -97,11 +97,15 @@ impl Topic {
             access.ensure_writer(self.context().config.timeouts().broadcast_timeout() / 2).await?;
         }
         parts.membership.ensure_open()?;
-        let (sent, id) = self.inner.outbound.publish(content, scope).await?;
+
+        let samples = parts.discovery.samples.clone();
+        let on_sent = move |sent| {
+            if scope == Scope::Swarm {
+                samples.note_sent(sent);
+            }
+        };
+        let id = self.inner.outbound.publish(content, scope, Box::new(on_sent)).await?;
         parts.counters.sent.add(1);
-        if scope == Scope::Swarm {
-            parts.discovery.samples.note_sent(sent);
-        }
         Ok(id)
     }
 

@@ -5,6 +5,7 @@ mod access;
 mod answers;
 mod backpressure;
 mod balancing;
+mod bursts;
 mod closing;
 mod commits;
 mod cost;

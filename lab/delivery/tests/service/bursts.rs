@@ -1,0 +1,64 @@
+//! An author without a log signs a message only when gossip takes it. No program can tell.
+
+use dtt_core::Topic;
+
+use crate::{script::*, world::*};
+
+/// Fewer messages than gossip's queue holds, so that all are still unsigned when the last call returns.
+const BURST: u32 = 20;
+
+async fn send_burst(topic: &Topic) {
+    for content in numbered(0..BURST, 100) {
+        topic.broadcast(content).await.unwrap();
+    }
+}
+
+#[test]
+fn a_burst_arrives_although_the_author_closes_or_sleeps_at_once() {
+    simulate(async |mut world| {
+        for ending in ["close the topic", "close the node", "suspend"] {
+            let [author, reader] = world.swarm().await;
+            let mut events = reader.topic.subscribe();
+            let node = author.peer.node.clone();
+            let burst = author.call(|topic| async move {
+                send_burst(&topic).await;
+                match ending {
+                    "close the topic" => topic.close().await,
+                    "close the node" => node.close().await,
+                    _ => node.suspend().await,
+                }
+            });
+            burst.await;
+            author.kill();
+
+            receives(&mut events, 0..BURST).await;
+        }
+    });
+}
+
+/// A large message is signed by its caller, while the small ones before it still wait.
+#[test]
+fn small_and_large_messages_keep_their_order() {
+    simulate(async |mut world| {
+        let [author, reader] = world.swarm().await;
+        let mut events = reader.topic.subscribe();
+        let sizes = [10, 10, 3_900, 10, 20_000, 10, 10, 200_000].into_iter().cycle();
+        let contents = (0..80).zip(sizes).flat_map(|(number, size)| numbered(number..number + 1, size));
+        author.publish(contents.collect()).await;
+
+        receives(&mut events, 0..80).await;
+        assert_eq!(reader.topic.stats().repaired, 0);
+    });
+}
+
+#[test]
+fn the_statistics_count_a_message_as_soon_as_its_call_has_returned() {
+    simulate(async |mut world| {
+        let [author, _reader] = world.swarm().await;
+        let stats = author.call(|topic| async move {
+            send_burst(&topic).await;
+            topic.stats()
+        });
+        assert_eq!(stats.await.unconfirmed_messages, u64::from(BURST));
+    });
+}
