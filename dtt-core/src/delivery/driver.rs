@@ -237,8 +237,8 @@ impl DeliveryDriver {
         }
     }
 
-    /// Waits until there may be events. Returns the envelope of a new message that came in a response. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Option<Bytes> {
+    /// Waits until there may be events. Returns the envelopes of the new messages that came in responses. Cancel-safe.
+    pub(crate) async fn next(&mut self) -> Vec<Bytes> {
         for (call, answer) in self.answers.drain(..) {
             if let Some(caller) = self.delivery.calls.end(call) {
                 // The caller may have stopped waiting.
@@ -261,10 +261,10 @@ impl DeliveryDriver {
             self.timer.reset(deadline);
         }
 
+        let has_capacity = self.log_has_capacity();
         let timer = OptionFuture::from((!is_due).then_some(&mut self.timer));
-        let has_capacity = delivery.log.as_ref().is_none_or(|log| log.has_capacity());
         tokio::select! {
-            Some(fetched) = self.fetched.1.recv(), if has_capacity => return self.take_fetched(fetched),
+            Some(fetched) = self.fetched.1.recv(), if has_capacity => return self.take_all_fetched(fetched),
             Some((number, content)) = self.payloads.next() => self.end_fetch(number, content),
             Some(Ok(())) = OptionFuture::from(self.log_status.as_mut().map(watch::Receiver::changed)) => {
                 self.apply(Replica::log_changed);
@@ -277,7 +277,24 @@ impl DeliveryDriver {
                 delivery.publish_links();
             }
         }
-        None
+        Vec::new()
+    }
+
+    fn log_has_capacity(&self) -> bool {
+        self.delivery.log.as_ref().is_none_or(|log| log.has_capacity())
+    }
+
+    /// Also takes what waits behind `first`, so that the topic's loop runs once for all of it.
+    fn take_all_fetched(&mut self, first: Fetched) -> Vec<Bytes> {
+        let mut envelopes = Vec::from_iter(self.take_fetched(first));
+        for _ in 0..self.fetched.1.len() {
+            if !self.log_has_capacity() {
+                break;
+            }
+            let Ok(fetched) = self.fetched.1.try_recv() else { break };
+            envelopes.extend(self.take_fetched(fetched));
+        }
+        envelopes
     }
 
     /// Carries out the replica's actions, and returns up to `most` of its events.

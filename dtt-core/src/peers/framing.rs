@@ -99,7 +99,14 @@ pub(super) fn put_frame(bytes: &mut BytesMut, frame: &[u8]) {
     bytes.put_slice(frame);
 }
 
+/// Up to this length, copying a frame behind its length costs less than a second write, which locks the connection and wakes its task.
+const MAX_COPIED_FRAME: usize = 4096;
+
 pub(super) async fn write_frame(send: &mut SendStream, frame: &[u8], limit: Duration) -> Result<(), StreamError> {
+    if frame.len() <= MAX_COPIED_FRAME {
+        return write_batch(send, &framed(frame), limit).await;
+    }
+
     timeout(limit, send.write_all(&(frame.len() as u32).to_be_bytes())).await??;
     Ok(timeout(limit, send.write_all(frame)).await??)
 }

@@ -94,7 +94,7 @@ impl Driver {
                     Some(event) => self.gossip_events(event).await,
                     None => return,
                 },
-                fetched = self.inbound.step() => self.deliver(Vec::new(), fetched.into_iter().collect()).await,
+                fetched = self.inbound.step() => self.deliver(Vec::new(), fetched).await,
                 () = self.discovery.step() => {}
                 Some(neighbors) = &mut self.resync => {
                     self.resync = None.into();

@@ -226,7 +226,7 @@ impl Inbound for Drivers {
         self.delivery.takes_messages()
     }
 
-    fn step(&mut self) -> BoxFuture<'_, Option<Bytes>> {
+    fn step(&mut self) -> BoxFuture<'_, Vec<Bytes>> {
         self.delivery.next().boxed()
     }
 

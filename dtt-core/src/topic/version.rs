@@ -86,8 +86,8 @@ pub(crate) trait Inbound: Send {
         true
     }
 
-    /// Waits until there may be events. Returns a new message that did not come by gossip. Cancel-safe.
-    fn step(&mut self) -> BoxFuture<'_, Option<Bytes>> {
+    /// Waits until there may be events. Returns the new messages that did not come by gossip. Cancel-safe.
+    fn step(&mut self) -> BoxFuture<'_, Vec<Bytes>> {
         pending().boxed()
     }
 
