@@ -28,7 +28,7 @@ pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const LINK_LINGER: Duration = Duration::from_secs(3);
 /// A search for other members ends after this time at the latest. It is less than [`RECONCILE_TIMEOUT`], since a round may wait for it.
 pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the last Haves may take when a member closes, and are still read from a former neighbor.
+/// How long the last Haves may take when a member closes or is suspended, and are still read from a former neighbor.
 pub(crate) const FINAL_HAVE_WAIT: Duration = Duration::from_millis(500);
 /// The delay after a failed watch is a quarter of the time for which the link has failed, within these bounds.
 pub(crate) const LINK_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(200), Duration::from_secs(3600));

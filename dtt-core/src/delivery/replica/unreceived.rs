@@ -56,6 +56,10 @@ impl Unreceived {
         self.protected_until = 0;
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.first >= self.end
+    }
+
     /// The first number whose payload must stay.
     pub(super) fn protected_from(&self, now: Millis) -> Option<u64> {
         (now < self.protected_until).then_some(self.first)

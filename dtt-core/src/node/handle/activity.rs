@@ -363,6 +363,7 @@ impl Inner {
         let topics = self.open_topics().await;
 
         let close_sockets = async {
+            join_all(topics.iter().map(Topic::hand_over_drafts)).await;
             let sockets = self.renewal.suspend(self.given.get().is_some()).await;
             let begin = Instant::now();
             // The tasks of connections and dials hold the sockets until they have noticed the end.

@@ -24,6 +24,13 @@ impl Topic {
         self.inner.outbound.features()?.delivery.log.as_ref()
     }
 
+    /// Lets the last broadcasts leave before a suspension.
+    pub(crate) async fn hand_over_drafts(&self) {
+        if let Some(features) = self.inner.outbound.features() {
+            features.delivery.hand_over_drafts().await;
+        }
+    }
+
     /// Writes the log and unlocks its file, or opens the file again.
     pub(crate) async fn set_log_suspended(&self, is_suspended: bool) {
         let access = self.own_access().filter(|_| !is_suspended).map(|access| &access.state);

@@ -2,7 +2,7 @@
 
 use dtt_core::Topic;
 
-use crate::{script::*, world::*};
+use crate::{machine::Status, script::*, values::set_suspended, world::*};
 
 /// Fewer messages than gossip's queue holds, so that all are still unsigned when the last call returns.
 const BURST: u32 = 20;
@@ -33,6 +33,21 @@ fn a_burst_arrives_although_the_author_closes_or_sleeps_at_once() {
 
             receives(&mut events, 0..BURST).await;
         }
+    });
+}
+
+#[test]
+fn a_neighbor_that_does_not_answer_delays_a_suspension_only_briefly() {
+    simulate(async |mut world| {
+        let [author, reader] = world.swarm().await;
+        let mut events = reader.topic.subscribe();
+        reader.peer.process.set_status(Status::Stopped);
+        author.publish(numbered(0..BURST, 100)).await;
+        assert_within(millis(set_suspended(&author, true)).await, 0..1000);
+
+        reader.peer.process.set_status(Status::Running);
+        set_suspended(&author, false).await;
+        receives(&mut events, 0..BURST).await;
     });
 }
 

@@ -23,6 +23,11 @@ impl Replica {
         self.index.backlog.is_fetched(self.now, &self.index.own) || self.is_refilling_host()
     }
 
+    /// Whether this node has a neighbor that reads, and none has acknowledged all of this node's messages.
+    pub(crate) fn has_messages_under_way(&self) -> bool {
+        self.index.backlog.has_neighbors() && !self.unreceived.is_empty()
+    }
+
     /// A peer has been sent so many bytes of a payload.
     pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
         self.index.backlog.note_download(self.now, peer, bytes as u64);
