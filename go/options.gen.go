@@ -90,7 +90,7 @@ func WithBbr(value bool) NodeOption { return setting{"bbr", strconv.FormatBool(v
 // Default: false.
 func WithLight(value bool) NodeOption { return setting{"light", strconv.FormatBool(value)}.ofNode() }
 
-// WithNeighbors sets the option `neighbors`. The most neighbors per topic. If every member of a group sets at least 5,
+// WithNeighbors sets the option `neighbors`. The most neighbors per topic. If every member of a group sets at least 6,
 // and has room for all others, each message takes one hop. Each neighbor adds to the traffic of an idle member. A
 // `light` member has 3 neighbors. Default: 5. Limits: 3 to 32.
 func WithNeighbors(value int) NodeOption { return setting{"neighbors", strconv.Itoa(value)}.ofNode() }

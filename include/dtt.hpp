@@ -653,7 +653,7 @@ public:
     // Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
     // idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     config &light(bool value) { return set("light", value ? "true" : "false"); }
-    // The most neighbors per topic. If every member of a group sets at least 5, and has room for all others, each
+    // The most neighbors per topic. If every member of a group sets at least 6, and has room for all others, each
     // message takes one hop. Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors.
     // Default: 5. Limits: 3 to 32.
     config &neighbors(std::uint32_t value) { return set("neighbors", std::to_string(value)); }

@@ -167,7 +167,7 @@ pub struct NodeConfig {
     /// idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     #[uniffi(default = None)]
     pub light: Option<bool>,
-    /// The most neighbors per topic. If every member of a group sets at least 5, and has room for all others, each
+    /// The most neighbors per topic. If every member of a group sets at least 6, and has room for all others, each
     /// message takes one hop. Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors.
     /// Default: 5. Limits: 3 to 32.
     #[uniffi(default = None)]

@@ -6459,7 +6459,7 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var light: Bool?
     /**
-     * The most neighbors per topic. If every member of a group sets at least 5, and has room for all others, each
+     * The most neighbors per topic. If every member of a group sets at least 6, and has room for all others, each
      * message takes one hop. Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors.
      * Default: 5. Limits: 3 to 32.
      */
@@ -6535,7 +6535,7 @@ public struct NodeConfig: Equatable, Hashable {
          * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
          */light: Bool? = nil,
         /**
-         * The most neighbors per topic. If every member of a group sets at least 5, and has room for all others, each
+         * The most neighbors per topic. If every member of a group sets at least 6, and has room for all others, each
          * message takes one hop. Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors.
          * Default: 5. Limits: 3 to 32.
          */neighbors: UInt32? = nil,

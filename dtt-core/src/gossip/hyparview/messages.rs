@@ -80,14 +80,6 @@ impl<P: PeerIdentity> SwarmMessage<P> {
         matches!(self, Self::Join { .. } | Self::Neighbor { priority: Priority::High, .. })
     }
 
-    /// The sender's other neighbors, if this is a [census](super::mesh). A real shuffle begins with hops, and never returns to its origin.
-    pub(super) fn as_census_of(&self, sender: &P) -> Option<&[PeerInfo<P>]> {
-        match self {
-            Self::Shuffle { origin, peers, ttl: 0 } if origin == sender => Some(peers),
-            _ => None,
-        }
-    }
-
     /// How to reach the sender of a `Join` or a `Neighbor`.
     pub(super) fn sender_data(&self) -> Option<PeerData> {
         match self {

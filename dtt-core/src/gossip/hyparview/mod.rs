@@ -9,7 +9,6 @@
 mod dials;
 mod draw;
 mod leaves;
-mod mesh;
 mod messages;
 #[cfg(test)]
 mod tests;
@@ -28,7 +27,7 @@ use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use self::{
     dials::Stability,
     draw::{Steered, draw},
-    messages::{PeerInfo, Priority, SwarmMessage},
+    messages::{Priority, SwarmMessage},
 };
 use super::timers;
 use crate::base::platform::time::Instant;
@@ -60,7 +59,6 @@ const MAX_EVICTORS: usize = 8;
 /// A node as a member of one topic's swarm.
 #[derive(Debug)]
 pub struct Swarm<P> {
-    me: P,
     state: State<P, Steered>,
     /// What the state machine draws next, if that is decided here: see [`Steered`].
     next: Arc<AtomicU64>,
@@ -75,8 +73,6 @@ pub struct Swarm<P> {
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
     stability: Stability,
-    /// Whether this node's view or a peer's was too full for a caller, and no list has shown since that the group fits into the view.
-    is_crowded: bool,
     /// How to reach this node.
     data: PeerData,
 }
@@ -106,7 +102,6 @@ impl<P: PeerIdentity> Swarm<P> {
         let steered = Steered { rng: StdRng::from_rng(&mut rng), next: next.clone() };
         let slots = config.membership.active_view_capacity;
         Self {
-            me,
             state: State::with_rng(me, Some(data.clone()), config, steered),
             next,
             rng,
@@ -116,7 +111,6 @@ impl<P: PeerIdentity> Swarm<P> {
             evicted_by: Vec::new(),
             lists: (0, None),
             stability: Stability::default(),
-            is_crowded: false,
             data,
         }
     }
@@ -128,18 +122,12 @@ impl<P: PeerIdentity> Swarm<P> {
             InEvent::RecvMessage(_, message) => SwarmMessage::decode(message),
             _ => None,
         };
-        if let InEvent::RecvMessage(from, _) = &event
-            && let Some(peers) = received.as_ref().and_then(|message| message.as_census_of(from))
-        {
-            return self.answer_census(*from, peers, now);
-        }
         if let InEvent::UpdatePeerData(data) = &event {
             self.data = data.clone();
         }
-        let has_member_gone = self.note_loss(&event, received.as_ref());
+        self.note_loss(&event, received.as_ref());
 
         let is_list = matches!(received, Some(SwarmMessage::ShuffleReply { .. }));
-        let mut evicts = false;
         let mut replying_to = None;
         let mut sender = None;
         if let InEvent::RecvMessage(from, encoded) = &mut event
@@ -147,8 +135,6 @@ impl<P: PeerIdentity> Swarm<P> {
         {
             let was_neighbor = self.is_neighbor(from);
             sender = Some((*from, was_neighbor, message.sender_data()));
-            let is_one_too_many = !was_neighbor && !self.has_room();
-            self.is_crowded |= is_one_too_many || *message == SwarmMessage::REFUSAL;
             if self.times_asked(from) >= MAX_NEIGHBOR_MESSAGES {
                 message.set_priority(Priority::Low, encoded);
             }
@@ -159,7 +145,6 @@ impl<P: PeerIdentity> Swarm<P> {
             } else if !self.has_room() && message.is_urgent() {
                 let index = self.choose_victim(now);
                 self.next.store(draw(index, self.neighbors.len()), Ordering::Relaxed);
-                evicts = true;
             }
         }
 
@@ -180,32 +165,12 @@ impl<P: PeerIdentity> Swarm<P> {
         {
             neighbor.data = Some(data.clone());
         }
-        match (sender.filter(|(peer, ..)| self.is_neighbor(peer)), &received) {
-            (Some((peer, false, _)), _) if self.introduces() => outputs.extend(self.introduce(peer)),
-            (Some((peer, true, _)), Some(SwarmMessage::ShuffleReply { peers })) if !self.is_settled(now) => {
-                outputs.extend(self.follow_list(peer, peers, now))
+        match sender.filter(|(peer, ..)| self.slots > USUAL_SLOTS && self.is_neighbor(peer)) {
+            Some((peer, false, _)) => outputs.extend(self.introduce(peer)),
+            Some((peer, true, _)) if is_list && !self.is_settled(now) => {
+                outputs.extend(self.request_neighbors(peer, self.slots, now))
             }
             _ => {}
-        }
-        if has_member_gone {
-            // If at most one neighbor is left, no list may come that shows how small the group is.
-            self.is_crowded &= self.neighbors.len() > 1;
-            outputs.extend(self.send_census());
-        } else if evicts {
-            // The victim may be dead, and the newcomer its replacement. One neighbor suffices to find that out.
-            outputs.extend(self.send_census().into_iter().take(1));
-        }
-        outputs
-    }
-
-    /// Calls more members after a neighbor's list than the single one that the state machine calls.
-    fn follow_list(&mut self, sender: P, peers: &[PeerInfo<P>], now: Instant) -> Vec<OutEvent<P>> {
-        let mut outputs = Vec::new();
-        if self.has_room_for_all(peers) {
-            outputs.extend(self.complete_mesh(sender, peers, now));
-        }
-        if self.slots > USUAL_SLOTS {
-            outputs.extend(self.request_neighbors(sender, self.slots, now));
         }
         outputs
     }
@@ -213,6 +178,17 @@ impl<P: PeerIdentity> Swarm<P> {
     /// With so few neighbors, the next ones to be killed may be all of them.
     fn has_few_neighbors(&self) -> bool {
         self.neighbors.len() <= self.slots.min(USUAL_SLOTS) / 2
+    }
+
+    /// Names the other neighbors to a new one. So any two members with a common neighbor and a free slot meet.
+    fn introduce(&self, new: P) -> Vec<OutEvent<P>> {
+        let others: Vec<_> =
+            self.neighbors.iter().filter(|it| it.peer != new).map(|it| (it.peer, it.data.clone())).collect();
+        others
+            .chunks(LIST_LENGTH)
+            .filter_map(|list| SwarmMessage::ShuffleReply { peers: list.to_vec() }.encode())
+            .map(|list| OutEvent::SendMessage(new, list))
+            .collect()
     }
 
     /// Asks known peers to fill the view up to `size`. The state machine asks one for each list that it gets, here from `sender`.
@@ -271,21 +247,18 @@ impl<P: PeerIdentity> Swarm<P> {
         }
     }
 
-    /// Updates `evicted_by` if this event ends a neighborhood. Returns whether a neighbor has left or died.
-    fn note_loss(&mut self, event: &InEvent<P>, received: Option<&SwarmMessage<P>>) -> bool {
+    /// Updates `evicted_by` if this event ends a neighborhood.
+    fn note_loss(&mut self, event: &InEvent<P>, received: Option<&SwarmMessage<P>>) {
         let (peer, is_eviction) = match (event, received) {
             (InEvent::RecvMessage(peer, _), Some(SwarmMessage::Disconnect { is_alive, .. })) => (peer, *is_alive),
             (InEvent::PeerDisconnected(peer), _) => (peer, false),
-            _ => return false,
+            _ => return,
         };
-        if !self.is_neighbor(peer) {
-            return false;
+        if self.is_neighbor(peer) {
+            self.evicted_by.retain(|other| is_eviction && other != peer);
+            self.evicted_by.extend(is_eviction.then_some(*peer));
+            self.evicted_by.drain(..self.evicted_by.len().saturating_sub(MAX_EVICTORS));
         }
-
-        self.evicted_by.retain(|other| is_eviction && other != peer);
-        self.evicted_by.extend(is_eviction.then_some(*peer));
-        self.evicted_by.drain(..self.evicted_by.len().saturating_sub(MAX_EVICTORS));
-        !is_eviction
     }
 
     /// iroh-gossip 0.101 expects an answer from each peer to which it sends `Neighbor`, even if that was an answer itself, or if the two

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::{
     machine::Process,
-    world::{Member, Peer, World, seconds, simulate_seeds},
+    world::{Peer, World, seconds, simulate_seeds},
 };
 
 async fn light_peer(world: &mut World) -> Peer {
@@ -34,33 +34,5 @@ fn light_members_that_join_at_once_come_to_rest() {
         let bytes = world.cost().0 - before;
         assert!(bytes < 5_000, "{bytes} bytes in two idle seconds");
         assert!(members.iter().all(|member| member.topic.neighbors().len() >= 2));
-    });
-}
-
-#[track_caller]
-fn assert_full_mesh(members: &[Member]) {
-    let counts: Vec<usize> = members.iter().map(|member| member.topic.neighbors().len()).collect();
-    assert_eq!(counts, vec![members.len() - 1; members.len()]);
-}
-
-#[test]
-fn a_group_of_up_to_six_connects_fully_also_after_it_has_been_larger() {
-    simulate_seeds(0..4, async |mut world| {
-        let mut members = vec![world.peer().await.join(&Ticket::random()).await];
-        while members.len() < 10 {
-            members.push(world.peer().await.meet(&members[0]).await);
-            sleep(seconds(2.0)).await;
-            if members.len() <= 6 {
-                assert_full_mesh(&members);
-            }
-        }
-
-        sleep(seconds(40.0)).await;
-        members.remove(1).exit().await;
-        members.remove(3).kill();
-        members.remove(5).exit().await;
-        members.remove(6).kill();
-        sleep(seconds(30.0)).await;
-        assert_full_mesh(&members);
     });
 }

@@ -10275,7 +10275,7 @@ data class NodeConfig (
     val `light`: kotlin.Boolean? = null
     ,
     /**
-     * The most neighbors per topic. If every member of a group sets at least 5, and has room for all others, each
+     * The most neighbors per topic. If every member of a group sets at least 6, and has room for all others, each
      * message takes one hop. Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors.
      * Default: 5. Limits: 3 to 32.
      */
