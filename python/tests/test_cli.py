@@ -291,6 +291,8 @@ def test_peek_shows_a_table_and_json(testnet: dtt.Testnet, secret_file: Path) ->
     with blocking.Node(testnet.node_config()) as node, node.join("peeked at", secret="the secret") as topic:
         while topic.stats().stores == 0:
             time.sleep(0.02)
+        # After 10 s, a running member would fill the spare slot too.
+        node.pause()
         options = ["peek", "peeked at", "--bootstrap", bootstrap]
         slots: list[dict[str, Any]] = json.loads(
             dtt_command(*options, "--json", "--secret-file", str(secret_file), DTT_CONFIG=PATIENT).stdout
