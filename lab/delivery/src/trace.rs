@@ -36,6 +36,8 @@ pub(crate) struct Trace {
     pub(crate) incidents: Vec<Incident>,
     /// Each rebuild of a log, with the member and the time.
     pub(crate) rebuilds: Vec<(usize, Duration)>,
+    /// The same for each restore of a backup that has left the side files of the replaced log in place.
+    pub(crate) restores_beside_side_files: Vec<(usize, Duration)>,
     pub(crate) removal: Option<Removal>,
     pub(crate) invitation: Option<(Invitation, Ticket)>,
     pub(crate) calls: Vec<Call>,

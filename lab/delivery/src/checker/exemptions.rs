@@ -90,10 +90,17 @@ impl Model<'_> {
 
     /// contract.md: "A loss is reported only if the node cannot rule it out." A side file that was lost in this time may have held an
     /// unconfirmed message. An older copy of an open log's file lacks its side files too.
+    ///
+    /// logs.md restores a backup thus: "stop the node, delete `<log.path>-wal*`, and copy the backup to `log.path`". If those files
+    /// stay, the node finds side files that it cannot use.
     pub(super) fn may_have_lost_side_file(&self, member: usize, time: Range<Duration>) -> bool {
         let may_be_older_file = |harm: Harm| harm == Harm::Replaced && self.scenario.has(Feature::OlderFile);
         let mut incidents = self.trace.harms(member).filter(|it| (time.start..=time.end).contains(&it.at));
-        incidents.any(|it| it.harm.is_to_side_file() || may_be_older_file(it.harm))
+        let has_harmed_side_file = incidents.any(|it| it.harm.is_to_side_file() || may_be_older_file(it.harm));
+
+        let mut restores = self.trace.restores_beside_side_files.iter();
+        let has_foreign_side_file = restores.any(|(who, at)| *who == member && (time.start..=time.end).contains(at));
+        has_harmed_side_file || has_foreign_side_file
     }
 
     /// replication.md lets `close` report the unread rest of a history as `Lagged`.

@@ -349,6 +349,24 @@ fn sync_answers_for_each_message_and_reports_a_loss_once() {
 }
 
 #[test]
+fn sync_may_report_another_loss_only_after_a_restore_that_has_left_the_side_files() {
+    let violated = |restores: &[(usize, u64)]| {
+        let missed = Seen::Gap { author: key(0), session: 1, numbers: 1..2 };
+        let mut run = Run::new(12, [message(0), missed, message(2)]);
+        run.1.restores_beside_side_files = restores.iter().map(|(member, at)| (*member, seconds(*at))).collect();
+        for at in [20, 30].map(seconds) {
+            let outcome = Outcome::Loss;
+            run.1.operations.push(Operation { process: 0, kind: OperationKind::Sync, time: at..at, outcome });
+        }
+        run.violated()
+    };
+    assert_eq!(violated(&[(0, 25)]), NONE);
+    assert_eq!(violated(&[]), ["guarantee 7"]);
+    assert_eq!(violated(&[(1, 25)]), ["guarantee 7"], "it is another member's log");
+    assert_eq!(violated(&[(0, 15)]), ["guarantee 7"], "the first call has reported that loss");
+}
+
+#[test]
 fn a_report_without_a_loss_is_found() {
     for report in [Seen::Gap { author: key(0), session: 1, numbers: 0..1 }, Seen::Lagged, Seen::Overflow] {
         assert_eq!(Run::new(12, (0..3).map(message).chain([report])).violated(), ["guarantee 3"]);

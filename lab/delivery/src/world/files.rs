@@ -179,6 +179,9 @@ impl World<'_> {
         if random() {
             side_files(&disk).iter().for_each(|path| disk.delete(path));
         }
+        if !side_files(&disk).is_empty() {
+            lock(&self.trace).restores_beside_side_files.push((who, self.network.start.elapsed()));
+        }
         disk.overwrite(&log, &backup);
         self.note_harm(who, Harm::Replaced);
     }
