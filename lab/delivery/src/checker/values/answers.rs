@@ -104,6 +104,7 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
             let is_wrong = match error {
                 ErrorKind::Timeout => {
                     !steady_neighbors(values, *process, time.end).is_empty()
+                        && !may_await_ticket_member(values, *process, time.end)
                         && !model.may_await_keeper(*process, time.clone())
                         && !model.lacks_named_keeper(*process, before(time.end, PROGRESS))
                 }
@@ -146,6 +147,27 @@ fn steady_neighbors(values: &Values<'_>, process: usize, end: Duration) -> Vec<u
     let is_calm = values.model.do_values_spread() && trace.was_calm(time.clone());
     let sources = trace.living(time.clone()).filter(|it| values.model.ends_catch_up(process, *it));
     sources.filter(|it| is_calm && trace.were_neighbors(process, *it, time.clone())).collect()
+}
+
+/// While a member of the ticket has not answered, values.md lets `values` wait "if all answering leaves have `values.keys`". "Only a keeper
+/// whose log has caught up before, in any run, is exempt."
+fn may_await_ticket_member(values: &Values<'_>, process: usize, end: Duration) -> bool {
+    let (model, trace) = (values.model, values.model.trace);
+    let own = trace.processes[process].member;
+    let neighbors = steady_neighbors(values, process, end);
+    let are_all_filtered = neighbors.iter().all(|neighbor| model.member(*neighbor).has_filters());
+
+    let has_answered = |member: usize| neighbors.iter().any(|neighbor| trace.processes[*neighbor].member == member);
+    let has_silent_member = model.scenario.ticket_members.iter().any(|member| *member != own && !has_answered(*member));
+
+    let earlier_samples = trace.during(Duration::ZERO..end.saturating_sub(PROGRESS));
+    let has_met = |other: usize| {
+        model.processes_of(own).any(|run| earlier_samples.iter().any(|sample| sample.are_neighbors(run, other)))
+    };
+    let mut full_members = (0..trace.processes.len()).filter(|other| model.has_whole_table(*other));
+    let has_caught_up = is_sound_keeper(values, process) && full_members.any(has_met);
+
+    are_all_filtered && has_silent_member && !has_caught_up
 }
 
 fn is_sound_keeper(values: &Values<'_>, process: usize) -> bool {

@@ -435,6 +435,15 @@ fn a_leaf_with_filters_is_a_source_for_a_keeper_and_none_for_a_member_that_await
     };
     assert_eq!(asking(Outcome::Failed(ErrorKind::Timeout)).with(awaits_keeper).violated(), NONE);
     assert_eq!(asking(Outcome::Done).with(awaits_keeper).violated(), ["values answers"]);
+
+    // A keeper that has never caught up waits too.
+    let awaits_other_keeper = |run: &mut Run| {
+        run.scenario.members.push(Member { log: run.scenario.members[0].log, ..Member::default() });
+        run.scenario.ticket_members = vec![2];
+    };
+    assert_eq!(asking(Outcome::Failed(ErrorKind::Timeout)).with(awaits_other_keeper).violated(), NONE);
+    let with_full_member = Run::written().calls(OperationKind::Values, 20..40, Outcome::Failed(ErrorKind::Timeout));
+    assert_eq!(with_full_member.with(awaits_other_keeper).violated(), ["values progress"]);
 }
 
 #[test]
