@@ -51,6 +51,20 @@ fn a_neighbor_that_does_not_answer_delays_a_suspension_only_briefly() {
     });
 }
 
+#[test]
+fn a_suspension_waits_only_until_a_neighbor_has_the_burst() {
+    simulate(async |mut world| {
+        let [author, _reader] = world.swarm().await;
+        let when_idle = millis(set_suspended(&author, true)).await;
+
+        let [author, _reader] = world.swarm().await;
+        author.publish(numbered(0..BURST, 100)).await;
+        let after_burst = millis(set_suspended(&author, true)).await;
+        // The changelog allows 500 ms more, which only a neighbor that does not answer should take.
+        assert_within(after_burst, when_idle..when_idle + 250);
+    });
+}
+
 /// A large message is signed by its caller, while the small ones before it still wait.
 #[test]
 fn small_and_large_messages_keep_their_order() {

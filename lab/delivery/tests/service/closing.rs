@@ -9,6 +9,31 @@ async fn set(member: &Member, key: &'static str) {
     member.call(move |topic| async move { topic.set(key, "on").await.unwrap() }).await;
 }
 
+/// The uplink carries one copy of the message within `close_timeout`. If the job were a neighbor of all five members, it would upload five
+/// copies at once, and complete none.
+#[test]
+fn a_job_on_a_slow_uplink_reaches_a_small_group_although_it_closes_at_once() {
+    simulate(async |mut world| {
+        let mut members = vec![Machine::new(&mut world).found().await];
+        while members.len() < 5 {
+            members.push(Machine::new(&mut world).start().await.meet(&members[0]).await);
+            sleep(seconds(0.5)).await;
+        }
+        let subscriptions = Vec::from_iter(members.iter().map(|member| member.topic.subscribe()));
+
+        let machine = Machine::new(&mut world);
+        let job = machine.start().await.meet(&members[0]).await;
+        sleep(seconds(3.0)).await;
+        machine.set_rate(125_000);
+        job.publish(numbered(0..1, 100_000)).await;
+        job.exit().await;
+
+        for mut events in subscriptions {
+            receives(&mut events, 0..1).await;
+        }
+    });
+}
+
 #[test]
 fn closing_beside_a_silent_neighbor_returns_within_the_configured_time() {
     simulate(async |mut world| {
