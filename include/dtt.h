@@ -814,7 +814,8 @@ dtt_status_t dtt_node_pause(const dtt_node_t *node, dtt_error_t **error);
 
 // Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
 // valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
-// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+// one wins. After a broadcast on a topic without a log, it waits up to 0.5 s until a neighbor has the message.
+// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_node_suspend(const dtt_node_t *node,
                               dtt_error_t **error);
 
@@ -1966,7 +1967,8 @@ void dtt_call_free(dtt_call_t *call);
 //
 // For the callback of a queue, use dtt_events_close. Inside a handler, a queue's callback or a destructor, this function does not wait.
 // `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT (a callback is still in use, and later calls do not wait for it).
-dtt_status_t dtt_callbacks_wait(uint64_t timeout_ms, dtt_error_t **error);
+dtt_status_t dtt_callbacks_wait(uint64_t timeout_ms,
+                                dtt_error_t **error);
 
 // Writes the id of the topic with this name to `id`: DTT_ID_LEN bytes. The name may have any bytes, or none. Any
 // thread. DTT_OK, DTT_NULL.

@@ -199,7 +199,9 @@ impl Call {
         if place.as_ref().is_some_and(|pending| !pending.future.is::<F>() || pending.arguments != hash_of(&arguments)) {
             return Err(Error::CallPending);
         }
-        let mut future: Box<F> = match place.take().map(|pending| pending.future.downcast()) {
+        // The program may have freed the topic's handles since the last look, so the use cannot be taken anew.
+        let (begun, topic) = place.take().map(|pending| (pending.future, pending.topic)).unzip();
+        let mut future: Box<F> = match begun.map(|begun| begun.downcast()) {
             Some(Ok(begun)) => begun,
             _ => Box::new(make()?),
         };
@@ -213,8 +215,8 @@ impl Call {
         let found = Pin::new(&mut future).poll(&mut Context::from_waker(&Waker::from(self.readiness.clone())));
         if found.is_pending() {
             // A call that is done at once never hashes its arguments.
-            *place =
-                Some(Pending { future, arguments: begun_with.unwrap_or_else(|| hash_of(&arguments)), topic: None });
+            let arguments = begun_with.unwrap_or_else(|| hash_of(&arguments));
+            *place = Some(Pending { future, arguments, topic: topic.flatten() });
         } else {
             self.readiness.reset(false);
         }

@@ -307,6 +307,17 @@ impl Listeners {
         TopicUse::new(callbacks)
     }
 
+    /// For a call that keeps all of the node's topics open. The topics need their rotations until then, but not their handlers.
+    pub fn use_rotations(&self) -> TopicUse {
+        let topics: Vec<_> = self.callbacks.lock().unpoisoned().values().filter_map(Weak::upgrade).collect();
+        let mut rotations = Vec::new();
+        for callbacks in topics {
+            let callbacks = callbacks.lock().unpoisoned();
+            rotations.extend(callbacks.iter().filter(|registration| !registration.0.is_handler()).cloned());
+        }
+        TopicUse::new(Arc::new(Mutex::new(rotations)))
+    }
+
     /// Like [`crate::answer_requests`], and closing waits for the answerer. Fails if the topic is closed.
     pub fn answer_requests(&self, topic: &Topic, answerer: impl Answerer) -> Result<dtt_core::Result<Registration>> {
         let mut list = self.answering.lock().unpoisoned();

@@ -7,8 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, Topic, TopicId, parse};
-use dtt_embed::{Listeners, exit};
+use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, SyncReport, Topic, TopicId, parse};
+use dtt_embed::{Listeners, call::use_topic_while_pending, exit};
 use zeroize::Zeroizing;
 
 use super::{
@@ -102,7 +102,8 @@ pub unsafe extern "C" fn dtt_node_join(
         let place = (handle::bytes(name, name_len, "name")?, handle::bytes(secret, secret_len, "secret")?);
         let name = place.0.to_vec();
         let secret = Zeroizing::new(place.1.to_vec());
-        node.join(place, options, out, |node, options| async move { node.join(name, secret, options).await })
+        let join = |node: Node, options| async move { node.join(name, secret, options).await };
+        node.join(place, Awaited::Neighbor, options, out, join)
     })
 }
 
@@ -125,7 +126,9 @@ pub unsafe extern "C" fn dtt_node_join_ticket(
         let node = handle::borrow(node, "node")?;
         let text = handle::text(ticket, "ticket")?;
         let ticket = ticket::read(ticket)?;
-        node.join(text, options, out, |node, options| async move { node.join_ticket(&ticket, options).await })
+        let awaited = if ticket.is_invitation() { Awaited::Admission } else { Awaited::Neighbor };
+        let join = |node: Node, options| async move { node.join_ticket(&ticket, options).await };
+        node.join(text, awaited, options, out, join)
     })
 }
 
@@ -147,8 +150,17 @@ pub unsafe extern "C" fn dtt_node_join_id(
         let id = TopicId::from_hash(&handle::array(id, id_len, "id")?);
         let place = (id.hash(), handle::bytes(secret, secret_len, "secret")?);
         let secret = Zeroizing::new(place.1.to_vec());
-        node.join(place, options, out, move |node, options| async move { node.join_id(id, secret, options).await })
+        let join = move |node: Node, options| async move { node.join_id(id, secret, options).await };
+        node.join(place, Awaited::Neighbor, options, out, join)
     })
+}
+
+/// What the timeout of a join applies to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Neighbor,
+    /// The owner's answer to an invitation, and then a neighbor.
+    Admission,
 }
 
 impl dtt_node_t {
@@ -160,6 +172,18 @@ impl dtt_node_t {
     ) -> Outcome<T> {
         let node = self.node.clone();
         call::run((self.node.id(), arguments), || run(node))
+    }
+
+    /// Like [`Self::run`], for a sync. It keeps all topics open, so no destructor of a topic may wait for a rotation while it is pending.
+    fn sync<F: Future<Output = Result<SyncReport>> + Send + 'static>(
+        &self,
+        sync: impl FnOnce(Node) -> F + Send + 'static,
+    ) -> Outcome<SyncReport> {
+        let found = self.run((), sync);
+        if found.as_ref().is_err_and(|fault| fault.status == dtt_status_t::DTT_EMPTY) {
+            use_topic_while_pending(|| self.listeners.use_rotations());
+        }
+        Ok(found??)
     }
 
     fn close(&self) -> Outcome {
@@ -174,19 +198,32 @@ impl dtt_node_t {
     fn join<J: Future<Output = Result<Topic>> + Send + 'static>(
         &self,
         place: impl Hash,
+        awaited: Awaited,
         options: *const dtt_join_options_t,
         out: *mut *mut dtt_topic_t,
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
     ) -> Outcome {
         let out = Out::new(out, "out")?;
-        let Settings { engine, joining, handler, rotation } = match handle::borrow_optional(options, "options")? {
+        let Settings { engine, mut joining, handler, rotation } = match handle::borrow_optional(options, "options")? {
             Some(options) => options.options().clone(),
             None => Settings::default(),
         };
+
+        // The topic may be open already, and the program may free its other handles before it takes this one. So the handle is made
+        // before the wait for a neighbor, and counts among the topic's uses from then on.
+        let neighbor_timeout = joining.timeout.take_if(|_| awaited == Awaited::Neighbor);
+        let listeners = self.listeners.clone();
+        let open = move |node| async move {
+            let topic = dtt_topic_t::new(join(node, joining.over(engine)).await?, listeners);
+            if let Some(limit) = neighbor_timeout {
+                topic.topic.joined_within(limit).await?;
+            }
+            Ok::<_, Error>(topic)
+        };
+
         // A pending join keeps its rotation, even if the program frees the options meanwhile.
-        let (topic, rotation) =
-            self.run(place, |node| async move { (join(node, joining.over(engine)).await, rotation) })?;
-        let topic = dtt_topic_t::new(topic?, self.listeners.clone());
+        let (topic, rotation) = self.run(place, |node| async move { (open(node).await, rotation) })?;
+        let topic = topic?;
         if let Some(rotation) = rotation {
             topic.usage.keep(rotation);
         }
@@ -211,8 +248,7 @@ pub unsafe extern "C" fn dtt_node_sync(
 ) -> dtt_status_t {
     entry(error, || {
         let after = Duration::from_millis(timeout_ms);
-        let report =
-            handle::borrow(node, "node")?.run((), move |node| async move { node.sync_report(after).await })??;
+        let report = handle::borrow(node, "node")?.sync(move |node| async move { node.sync_report(after).await })?;
         match report.outcome {
             SyncOutcome::Complete => Ok(()),
             SyncOutcome::TimedOut => Err(Error::Timeout { what: "sync", after }.into()),
@@ -257,7 +293,7 @@ pub unsafe extern "C" fn dtt_node_sync_report(
     entry(error, || {
         let (node, limit) = (handle::borrow(node, "node")?, Duration::from_millis(timeout_ms));
         let (outcome, keeper_answered) = (Out::new(outcome, "outcome")?, Out::new(keeper_answered, "keeper_answered")?);
-        let report = node.run((), move |node| async move { node.sync_report(limit).await })??;
+        let report = node.sync(move |node| async move { node.sync_report(limit).await })?;
         outcome.give_text(report.outcome.name().to_owned());
         keeper_answered.set(report.keeper_answered);
         Ok(())
@@ -389,7 +425,8 @@ pub unsafe extern "C" fn dtt_node_pause(node: *const dtt_node_t, error: *mut *mu
 
 /// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
 /// valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
-/// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+/// one wins. After a broadcast on a topic without a log, it waits up to 0.5 s until a neighbor has the message.
+/// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.suspend().await }))

@@ -126,6 +126,49 @@ void a_rotation_ends_with_a_pending_call_that_outlives_the_topic(const members &
     check(rotation.is_destroyed, "the rotation is destroyed with the call");
 }
 
+void a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(const members &net) {
+    probe rotation;
+    const dtt::node node(net.testnet.config());
+    {
+        dtt::pending_call call;
+        const auto sync = [&] { return node.sync(2min); };
+        {
+            const dtt::topic topic = node.join(dtt::ticket::create(), dtt::join_options().rotate(rotation.callback()));
+            check(!call.attempt(sync), "the sync is pending");
+            // The sync finds its topics on another thread.
+            topic.wait_joined(500ms);
+        }
+        check(!call.attempt(sync), "the sync is still pending");
+        net.join().reset();
+        check(!rotation.is_destroyed, "the rotation stays while the sync needs it");
+    }
+    check(rotation.is_destroyed, "the rotation is destroyed with the sync");
+}
+
+// An event loop joins an open topic again, and destroys its old object before it has taken the result.
+void a_pending_join_keeps_the_handler(const members &net, bool waits_for_a_neighbor) {
+    probe handler;
+    auto old = net.join();
+    const dtt::ticket ticket = old->ticket(true);
+    old->on_request(handler.callback());
+
+    dtt::join_options options;
+    if (waits_for_a_neighbor) options.timeout(2min);
+    const auto join = [&] { return net.service.join(ticket, options); };
+    dtt::pending_call call;
+    std::optional<dtt::topic> fresh = call.attempt(join);
+    // The join finds the open topic on another thread.
+    old->wait_joined(500ms);
+    old.reset();
+    check(!handler.is_destroyed, "the handler stays while a join holds its topic");
+
+    check(net.ask(ticket).get(), "the handler answers");
+    while (!fresh) fresh = call.attempt(join);
+    fresh->broadcast("still open");
+    fresh.reset();
+    check(handler.is_destroyed, "the handler ends with the new object");
+}
+
 void a_pending_read_of_a_watch_keeps_no_rotation(const members &net) {
     probe rotation;
     {
@@ -283,6 +326,9 @@ int main() {
     another_thread_closes_the_last_holder(net, [](const dtt::topic &topic) { return topic.watch(); });
     a_rotation_ends_with_its_topic(net);
     a_rotation_ends_with_a_pending_call_that_outlives_the_topic(net);
+    a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(net);
+    a_pending_join_keeps_the_handler(net, false);
+    a_pending_join_keeps_the_handler(net, true);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
     a_handler_calls_its_topic_during_the_destructor(net);
