@@ -425,6 +425,18 @@ fn needless_traffic_and_work_are_found() {
 }
 
 #[test]
+fn an_idle_topic_may_renew_its_watches_only_after_a_clock_was_far_off() {
+    let violated = |offset, bytes| {
+        let mut run = Run::correct().with(|trace| trace.samples[100].traffic.replication = bytes);
+        run.0.steps.push((seconds(40), Step::SetClock(0, offset)));
+        run.violated()
+    };
+    assert_eq!(violated(901, 200), NONE);
+    assert_eq!(violated(900, 200), ["traffic"]);
+    assert_eq!(violated(901, 10_000), ["traffic"]);
+}
+
+#[test]
 fn a_deleted_log_confirms_nothing_more_and_withdraws_the_rest() {
     let violated = |deleted, stores, end| {
         let run = Run::correct().with_keeper().with_incident(deleted, Harm::Replaced, Some(1));
