@@ -6,7 +6,7 @@ use dtt_core::{Event, MessageId, parse};
 use dtt_embed::{ReadLog, closing};
 
 use super::{
-    entry::{entry, peek},
+    entry::{Outcome, entry, peek},
     error::dtt_error_t,
     event::dtt_event_t,
     events::dtt_events_t,
@@ -33,14 +33,23 @@ pub unsafe extern "C" fn dtt_topic_post(
 ) -> dtt_status_t {
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?;
-        let author = handle::room(author, DTT_ID_LEN, "author")?;
-        let (session, number) = (Out::new(session, "session")?, Out::new(number, "number")?);
+        let give_id = id_output(author, session, number)?;
         let data = payload(data, length, topic.topic.max_message_size())?;
-        let id = topic.send(data, |topic, data| async move { on_heap(|| topic.post(data)).await })?;
+        topic.send(data, |topic, data| async move { on_heap(|| topic.post(data)).await }).map(give_id)
+    })
+}
+
+/// Checks the arguments that take a message's id, and returns the function that fills them.
+///
+/// A post encrypts its message on the caller's stack. In a function of their own, these checks take none of that stack meanwhile.
+fn id_output(author: *mut u8, session: *mut u64, number: *mut u64) -> Outcome<impl FnOnce(MessageId)> {
+    let author = handle::room(author, DTT_ID_LEN, "author")?;
+    let session = Out::new(session, "session")?;
+    let number = Out::new(number, "number")?;
+    Ok(move |id: MessageId| {
         author.copy_from_slice(id.author.as_bytes());
         session.set(id.session);
         number.set(id.number);
-        Ok(())
     })
 }
 
