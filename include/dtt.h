@@ -814,8 +814,8 @@ dtt_status_t dtt_node_pause(const dtt_node_t *node, dtt_error_t **error);
 
 // Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
 // valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
-// one wins. After a broadcast on a topic without a log, it waits up to 0.5 s until a neighbor has the message.
-// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+// one wins. After a signed broadcast on a version 2 topic without a log, the call waits up to 0.5 s until a neighbor has
+// the message. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_node_suspend(const dtt_node_t *node,
                               dtt_error_t **error);
 

@@ -425,8 +425,8 @@ pub unsafe extern "C" fn dtt_node_pause(node: *const dtt_node_t, error: *mut *mu
 
 /// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
 /// valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
-/// one wins. After a broadcast on a topic without a log, it waits up to 0.5 s until a neighbor has the message.
-/// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+/// one wins. After a signed broadcast on a version 2 topic without a log, the call waits up to 0.5 s until a neighbor has
+/// the message. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.suspend().await }))

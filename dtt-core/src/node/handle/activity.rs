@@ -112,9 +112,9 @@ impl Node {
     /// fail with `TIMEOUT` after their usual time: then nothing was sent. Subscribers with a cursor wait, too, for what is not in
     /// memory. What was published and has not left yet goes out after the suspension; [`Node::sync`] sends it before.
     ///
-    /// After a broadcast on a topic without a log, the call waits up to 0.5 s until a neighbor has the message. If the program has
-    /// called [`Node::endpoint`], an unanswered dial delays the call by up to 3 s. The call goes on if the caller stops waiting. Of this
-    /// call, [`Node::pause`] and [`Node::resume`], the latest one wins.
+    /// After a signed broadcast on a version 2 topic without a log, the call waits up to 0.5 s until a neighbor has the message. If the
+    /// program has called [`Node::endpoint`], an unanswered dial delays the call by up to 3 s. The call goes on if the caller stops
+    /// waiting. Of this call, [`Node::pause`] and [`Node::resume`], the latest one wins.
     pub async fn suspend(&self) {
         self.inner.want(Mode::Suspended).await;
     }
