@@ -14,7 +14,6 @@ use dtt_core::sync::Unpoisoned;
 
 use crate::{
     bell::Bell,
-    ending::TopicUse,
     error::{Error, Result},
     foreign::Foreign,
     runtime,
@@ -61,8 +60,8 @@ struct Pending {
     future: Box<dyn Any + Send>,
     /// The hash of the arguments that it was made of.
     arguments: u64,
-    /// Set if the future keeps a topic open.
-    topic: Option<TopicUse>,
+    /// The future's use of the topics that it keeps open.
+    topic: Option<Box<dyn Send>>,
 }
 
 fn hash_of(arguments: impl Hash) -> u64 {
@@ -96,11 +95,11 @@ pub fn is_entered() -> bool {
 }
 
 /// If this thread's call is pending on a topic, that call keeps the topic open, and so counts as one of its uses.
-pub fn use_topic_while_pending(use_topic: impl FnOnce() -> TopicUse) {
+pub fn use_topic_while_pending<U: Send + 'static>(use_topic: impl FnOnce() -> U) {
     if let Some(call) = entered()
         && let Some(pending) = &mut *call.pending.lock().unpoisoned()
     {
-        pending.topic.get_or_insert_with(use_topic);
+        pending.topic.get_or_insert_with(|| Box::new(use_topic()));
     }
 }
 

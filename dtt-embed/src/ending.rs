@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::sync::Unpoisoned;
+use dtt_core::{TopicId, sync::Unpoisoned};
 
 use crate::{
     answering::{Callback, wait_for},
@@ -124,6 +124,33 @@ impl TopicUse {
             }
         }
         (!running.is_empty()).then(|| RunningHandlers(running))
+    }
+}
+
+/// What a join holds until it has returned, since the program may free the topic's other handles meanwhile.
+///
+/// The calling thread or its pending call owns it, and the join's task has only a weak reference. So the thread that gives a join up is
+/// the one that ends these callbacks, and can wait for them.
+#[derive(Debug)]
+pub struct JoinUse {
+    /// Set if the id alone tells which topic is meant.
+    pub(crate) topic_id: Option<TopicId>,
+    pub(crate) topics: Mutex<Vec<TopicUse>>,
+    /// The rotation of the join's options, which the program may free meanwhile too.
+    pub(crate) rotation: Option<Arc<Registration>>,
+}
+
+impl JoinUse {
+    /// Holds a topic that the join has found or opened.
+    pub fn add(&self, topic: TopicUse) {
+        self.topics.lock().unpoisoned().push(topic);
+    }
+
+    /// Leaves the rotation to the handle that the join returns.
+    pub fn pass_to(&self, handle: &TopicUse) {
+        if let Some(rotation) = &self.rotation {
+            handle.keep(rotation.clone());
+        }
     }
 }
 

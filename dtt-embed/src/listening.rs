@@ -14,13 +14,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Event, Events, Topic, sync::Unpoisoned};
+use dtt_core::{Event, Events, Topic, TopicId, sync::Unpoisoned};
 use tokio::sync::oneshot;
 
 use crate::{
     answering::{Answerer, Answering, Callback, inside, wait_for},
     bell::Bell,
-    ending::{Registration, TopicCallbacks, TopicUse},
+    ending::{JoinUse, Registration, TopicCallbacks, TopicUse},
     error::Result,
     exit,
     owned::Owned,
@@ -274,7 +274,16 @@ pub struct Listeners {
     listening: Mutex<Vec<Weak<Listening>>>,
     answering: Mutex<Vec<Weak<Answering>>>,
     /// By the number of the topic.
-    callbacks: Mutex<HashMap<u64, Weak<TopicCallbacks>>>,
+    callbacks: Mutex<HashMap<u64, UsedTopic>>,
+    /// Locked after `callbacks`.
+    joins: Mutex<Vec<Weak<JoinUse>>>,
+}
+
+/// A topic that the program has used. It is still in use if `callbacks` can be upgraded.
+#[derive(Debug)]
+struct UsedTopic {
+    id: TopicId,
+    callbacks: Weak<TopicCallbacks>,
 }
 
 impl Listeners {
@@ -297,19 +306,41 @@ impl Listeners {
     /// For a new handle that keeps this topic open.
     pub fn use_topic(&self, topic: &Topic) -> TopicUse {
         let mut topics = self.callbacks.lock().unpoisoned();
-        if let Some(callbacks) = topics.get(&topic.instance()).and_then(Weak::upgrade) {
+        if let Some(callbacks) = topics.get(&topic.instance()).and_then(|used| used.callbacks.upgrade()) {
             return TopicUse::new(callbacks);
         }
 
         let callbacks = Arc::default();
-        topics.retain(|_, earlier| earlier.strong_count() > 0);
-        topics.insert(topic.instance(), Arc::downgrade(&callbacks));
+        topics.retain(|_, earlier| earlier.callbacks.strong_count() > 0);
+        topics.insert(topic.instance(), UsedTopic { id: *topic.id(), callbacks: Arc::downgrade(&callbacks) });
+
+        // A join that still waits may have opened this topic.
+        for join in alive(&self.joins) {
+            if join.topic_id.as_ref() == Some(topic.id()) {
+                join.add(TopicUse::new(Arc::clone(&callbacks)));
+            }
+        }
         TopicUse::new(callbacks)
+    }
+
+    /// For a join that begins. With a `topic_id`, the join holds that topic from now on, whether it is open already or is opened later.
+    pub fn begin_join(&self, topic_id: Option<TopicId>, rotation: Option<Arc<Registration>>) -> Arc<JoinUse> {
+        let join = Arc::new(JoinUse { topic_id, topics: Mutex::default(), rotation });
+        let topics = self.callbacks.lock().unpoisoned();
+        for used in topics.values().filter(|used| Some(used.id) == topic_id) {
+            if let Some(callbacks) = used.callbacks.upgrade() {
+                join.add(TopicUse::new(callbacks));
+            }
+        }
+
+        remember(&mut self.joins.lock().unpoisoned(), &join);
+        join
     }
 
     /// For a call that keeps all of the node's topics open. The topics need their rotations until then, but not their handlers.
     pub fn use_rotations(&self) -> TopicUse {
-        let topics: Vec<_> = self.callbacks.lock().unpoisoned().values().filter_map(Weak::upgrade).collect();
+        let topics: Vec<_> =
+            self.callbacks.lock().unpoisoned().values().filter_map(|used| used.callbacks.upgrade()).collect();
         let mut rotations = Vec::new();
         for callbacks in topics {
             let callbacks = callbacks.lock().unpoisoned();

@@ -7,7 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, SyncReport, Topic, TopicId, parse};
+use dtt_core::{
+    Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, SyncReport, Topic, TopicId, parse, wire::v2,
+};
 use dtt_embed::{Listeners, call::use_topic_while_pending, exit};
 use zeroize::Zeroizing;
 
@@ -103,7 +105,7 @@ pub unsafe extern "C" fn dtt_node_join(
         let name = place.0.to_vec();
         let secret = Zeroizing::new(place.1.to_vec());
         let join = |node: Node, options| async move { node.join(name, secret, options).await };
-        node.join(place, Awaited::Neighbor, options, out, join)
+        node.join(place, None, options, out, join)
     })
 }
 
@@ -126,9 +128,9 @@ pub unsafe extern "C" fn dtt_node_join_ticket(
         let node = handle::borrow(node, "node")?;
         let text = handle::text(ticket, "ticket")?;
         let ticket = ticket::read(ticket)?;
-        let awaited = if ticket.is_invitation() { Awaited::Admission } else { Awaited::Neighbor };
+        let topic_id = *v2::TopicKeys::new(ticket.root().clone(), None).topic_id();
         let join = |node: Node, options| async move { node.join_ticket(&ticket, options).await };
-        node.join(text, awaited, options, out, join)
+        node.join(text, Some(topic_id), options, out, join)
     })
 }
 
@@ -151,16 +153,8 @@ pub unsafe extern "C" fn dtt_node_join_id(
         let place = (id.hash(), handle::bytes(secret, secret_len, "secret")?);
         let secret = Zeroizing::new(place.1.to_vec());
         let join = move |node: Node, options| async move { node.join_id(id, secret, options).await };
-        node.join(place, Awaited::Neighbor, options, out, join)
+        node.join(place, None, options, out, join)
     })
-}
-
-/// What the timeout of a join applies to.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Awaited {
-    Neighbor,
-    /// The owner's answer to an invitation, and then a neighbor.
-    Admission,
 }
 
 impl dtt_node_t {
@@ -195,10 +189,11 @@ impl dtt_node_t {
         Ok(quiet?)
     }
 
+    /// Only a ticket gives a `topic_id`: a secret is stretched first, and version 1 topics with different secrets can share an id.
     fn join<J: Future<Output = Result<Topic>> + Send + 'static>(
         &self,
         place: impl Hash,
-        awaited: Awaited,
+        topic_id: Option<TopicId>,
         options: *const dtt_join_options_t,
         out: *mut *mut dtt_topic_t,
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
@@ -209,23 +204,31 @@ impl dtt_node_t {
             None => Settings::default(),
         };
 
-        // The topic may be open already, and the program may free its other handles before it takes this one. So the handle is made
-        // before the wait for a neighbor, and counts among the topic's uses from then on.
-        let neighbor_timeout = joining.timeout.take_if(|_| awaited == Awaited::Neighbor);
+        // Without its id, a topic can be held only once the engine has returned it. That has to come before the wait for a neighbor.
+        let neighbor_timeout = joining.timeout.take_if(|_| topic_id.is_none());
+        let usage = self.listeners.begin_join(topic_id, rotation);
+        let weak_usage = Arc::downgrade(&usage);
         let listeners = self.listeners.clone();
         let open = move |node| async move {
-            let topic = dtt_topic_t::new(join(node, joining.over(engine)).await?, listeners);
-            if let Some(limit) = neighbor_timeout {
-                topic.topic.joined_within(limit).await?;
+            let topic = join(node, joining.over(engine)).await?;
+            if let Some(usage) = weak_usage.upgrade() {
+                usage.add(listeners.use_topic(&topic));
             }
-            Ok::<_, Error>(topic)
+            if let Some(limit) = neighbor_timeout {
+                topic.joined_within(limit).await?;
+            }
+            // A pending call drops its own reference before the handle is made.
+            Ok::<_, Error>((topic, weak_usage.upgrade()))
         };
 
-        // A pending join keeps its rotation, even if the program frees the options meanwhile.
-        let (topic, rotation) = self.run(place, |node| async move { (open(node).await, rotation) })?;
-        let topic = topic?;
-        if let Some(rotation) = rotation {
-            topic.usage.keep(rotation);
+        let found = self.run(place, open);
+        if found.as_ref().is_err_and(|fault| fault.status == dtt_status_t::DTT_EMPTY) {
+            use_topic_while_pending(|| usage);
+        }
+        let (topic, usage_of_first_attempt) = found??;
+        let topic = dtt_topic_t::new(topic, self.listeners.clone());
+        if let Some(usage) = usage_of_first_attempt {
+            usage.pass_to(&topic.usage);
         }
 
         handler.map(|handler| handler.serve(&topic)).transpose()?;

@@ -1,11 +1,14 @@
 // No callback runs, or is destroyed, after the destructor that ends it has returned. This is a program, and also the plugin of unload.c.
 #include <dtt.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <future>
 #include <mutex>
+#include <random>
 #include <thread>
 
 using namespace std::chrono_literals;
@@ -134,9 +137,10 @@ void a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(const members &
         const auto sync = [&] { return node.sync(2min); };
         {
             const dtt::topic topic = node.join(dtt::ticket::create(), dtt::join_options().rotate(rotation.callback()));
+            node.pause();
             check(!call.attempt(sync), "the sync is pending");
-            // The sync finds its topics on another thread.
-            topic.wait_joined(500ms);
+            // The sync finds its topics on another thread, and makes the node active.
+            while (node.is_paused()) std::this_thread::sleep_for(1ms);
         }
         check(!call.attempt(sync), "the sync is still pending");
         net.join().reset();
@@ -146,19 +150,17 @@ void a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(const members &
 }
 
 // An event loop joins an open topic again, and destroys its old object before it has taken the result.
-void a_pending_join_keeps_the_handler(const members &net, bool waits_for_a_neighbor) {
-    probe handler;
+void a_pending_join_keeps_the_handler(const members &net) {
+    probe handler, ready;
     auto old = net.join();
     const dtt::ticket ticket = old->ticket(true);
     old->on_request(handler.callback());
 
-    dtt::join_options options;
-    if (waits_for_a_neighbor) options.timeout(2min);
-    const auto join = [&] { return net.service.join(ticket, options); };
+    const auto join = [&] { return net.service.join(ticket); };
     dtt::pending_call call;
+    call.on_ready(ready.callback());
     std::optional<dtt::topic> fresh = call.attempt(join);
-    // The join finds the open topic on another thread.
-    old->wait_joined(500ms);
+    if (!fresh) ready.wait_for_call();
     old.reset();
     check(!handler.is_destroyed, "the handler stays while a join holds its topic");
 
@@ -167,6 +169,79 @@ void a_pending_join_keeps_the_handler(const members &net, bool waits_for_a_neigh
     fresh->broadcast("still open");
     fresh.reset();
     check(handler.is_destroyed, "the handler ends with the new object");
+}
+
+bool has_nick(const dtt::topic &topic, const std::string &nick) {
+    const std::vector<dtt::member> others = topic.members();
+    return std::any_of(others.begin(), others.end(), [&](const dtt::member &other) { return other.nick == nick; });
+}
+
+void a_pending_invitation_keeps_the_handler(const members &net) {
+    const auto folder = std::filesystem::temp_directory_path() / ("dtt-destructors-" + std::to_string(std::random_device()()));
+    std::filesystem::create_directory(folder);
+    const auto member = [&](const char *name) {
+        return dtt::node(net.testnet.config().secret_key(dtt::generate_secret_key()).log_path((folder / name).string()));
+    };
+    probe handler;
+    dtt::node owner = member("owner");
+    dtt::node guest = member("guest");
+    dtt::node witness = member("witness");
+    const dtt::topic managed = owner.join(dtt::ticket::managed(owner.id()));
+    const auto admit = [&](const dtt::node &node) {
+        return node.join(managed.invite(dtt::access_role::writer), dtt::join_options().timeout(2min));
+    };
+    const dtt::topic witnessed = admit(witness);
+    auto old = std::make_unique<dtt::topic>(admit(guest));
+    old->on_request(handler.callback());
+
+    const dtt::ticket promotion = managed.invite(dtt::access_role::admin);
+    owner.suspend();
+    const auto join = [&] { return guest.join(promotion, dtt::join_options().nick("promoted")); };
+    dtt::pending_call call;
+    std::optional<dtt::topic> fresh = call.attempt(join);
+    // The join finds the open topic on another thread, and sets the nick before it asks the owner.
+    while (!has_nick(witnessed, "promoted")) std::this_thread::sleep_for(10ms);
+    old.reset();
+    check(!handler.is_destroyed, "the handler stays while a join waits for the owner");
+
+    owner.resume();
+    witnessed.request_any("question", 2min);
+    while (!fresh) fresh = call.attempt(join);
+    fresh.reset();
+    check(handler.is_destroyed, "the handler ends with the admitted object");
+
+    guest.close();
+    witness.close();
+    owner.close();
+    std::filesystem::remove_all(folder);
+}
+
+// The join has opened the topic, and a second join adds a handler while the first one waits for a neighbor.
+template <class... Place>
+void a_handler_ends_with_a_join_that_is_given_up(const members &net, const Place &...place) {
+    probe handler;
+    const dtt::node node(net.testnet.config());
+    {
+        dtt::pending_call call;
+        check(!call.attempt([&] { return node.join(place..., dtt::join_options().timeout(2min)); }), "the join is pending");
+        while (node.stats()[DTT_STAT_NODE_TOPICS] == 0) std::this_thread::sleep_for(1ms);
+
+        node.join(place...).on_request(handler.callback());
+        check(!handler.is_destroyed, "the handler stays while the first join holds its topic");
+    }
+    check(handler.is_destroyed, "the handler is destroyed with the call");
+}
+
+void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
+    probe rotation;
+    {
+        dtt::pending_call call;
+        const auto join = [&] { return net.service.join("name", "secret", dtt::join_options().rotate(rotation.callback()).timeout(2min)); };
+        check(!call.attempt(join), "the join is pending");
+        rotation.wait_for_call();
+        check(!rotation.is_destroyed, "the rotation stays although its options are destroyed");
+    }
+    check(rotation.is_destroyed, "the rotation is destroyed with the join");
 }
 
 void a_pending_read_of_a_watch_keeps_no_rotation(const members &net) {
@@ -327,8 +402,11 @@ int main() {
     a_rotation_ends_with_its_topic(net);
     a_rotation_ends_with_a_pending_call_that_outlives_the_topic(net);
     a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(net);
-    a_pending_join_keeps_the_handler(net, false);
-    a_pending_join_keeps_the_handler(net, true);
+    a_pending_join_keeps_the_handler(net);
+    a_pending_invitation_keeps_the_handler(net);
+    a_handler_ends_with_a_join_that_is_given_up(net, dtt::ticket::create());
+    a_handler_ends_with_a_join_that_is_given_up(net, "name", "secret");
+    a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
     a_handler_calls_its_topic_during_the_destructor(net);
