@@ -160,13 +160,50 @@ def test_a_restored_keeper_does_not_report_that_all_is_well(shell: Shell, tmp_pa
     assert members(shell, folder, "--silent", "1h") == (0, {})
 
 
+def test_a_device_stays_retired_after_a_restart_and_a_crash(shell: Shell, tmp_path: Path) -> None:
+    folder = tmp_path / "k"
+    keeper, _ = keep(shell, folder, shell.ticket_file)
+    assert shell.run("pub", "--key-file", tmp_path / "old", "--stores", "1", *PATIENT, "-m", "reading")[0] == 0
+    retired = str(dtt.SecretKey((tmp_path / "old").read_bytes()).id)
+    keeper.terminate()
+    ended(keeper)
+
+    [path] = (folder / "members").iterdir()
+    lines = path.read_text().splitlines(keepends=True)
+    assert sum(retired in line for line in lines) == 1
+    path.write_text("".join(line for line in lines if retired not in line))
+    for _ in range(2):
+        keeper, _ = keep(shell, folder, shell.ticket_file)
+        assert members(shell, folder) == members(shell, folder, "--silent", "1h") == (0, {})
+        keeper.kill()
+        keeper.wait()
+
+
+def test_a_crash_after_a_new_keepers_first_message_is_no_loss(shell: Shell, tmp_path: Path) -> None:
+    folder = tmp_path / "k"
+    keeper, _ = keep(shell, folder, shell.ticket_file)
+    assert members(shell, folder) == (0, {})
+    keeper.terminate()
+    ended(keeper)
+
+    keeper, _ = keep(shell, folder, shell.ticket_file)
+    assert shell.run("pub", "--key-file", tmp_path / "new", "--stores", "1", *PATIENT, "-m", "reading")[0] == 0
+    keeper.kill()
+    keeper.wait()
+
+    keep(shell, folder, shell.ticket_file)
+    author = str(dtt.SecretKey((tmp_path / "new").read_bytes()).id)
+    assert list(members(shell, folder)[1]) == [author]
+    assert members(shell, folder, "--silent", "1h") == (0, {})
+
+
 @pytest.mark.parametrize("forgotten", [None, "oldest", "newest"])
 def test_contacts_that_lack_an_author_of_the_log(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, forgotten: str | None
 ) -> None:
     monkeypatch.setattr(stored, "SAMPLE_ENTRIES", 1)
     topic = shell.member(log=tmp_path / "log")
-    saved = Table({}, {})
+    saved = Table({}, {}, cursor=5)
     for end in "oldest", "newest":
         with shell.member() as author:
             author.confirm(author.post(b"reading"), 1, PATIENCE)
@@ -185,6 +222,36 @@ def test_contacts_that_lack_an_author_of_the_log(
             assert {row.id for row in found.rows} == set(map(str, shell.ids[1:]))
             assert (found.problem is not None, path.with_suffix(".lost").exists()) == (is_loss, is_loss)
         path.with_suffix(".lost").unlink(missing_ok=True)
+
+
+def test_a_backup_in_place_of_a_new_keepers_log_is_a_loss(shell: Shell, tmp_path: Path) -> None:
+    with shell.member(log=tmp_path / "empty") as topic:
+        recorder.Recorder(topic, shell.ids[0], tmp_path).close()
+
+    restored = shell.member(log=tmp_path / "backup")
+    restored.post(b"reading")
+    with contextlib.closing(recorder.Recorder(restored, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
+        assert "lost its earlier contacts" in str(contacts.members("ticket", NOW).problem)
+
+
+@pytest.mark.parametrize("has_cursor", [True, False], ids=["today", "0.1.10"])
+def test_only_authors_after_the_saved_cursor_are_added(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_cursor: bool
+) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    cursors = []
+    for _ in "retired", "new":
+        with shell.member() as author:
+            author.confirm(author.post(b"reading"), 1, PATIENCE)
+        cursors.append(topic.cursor_before(0))
+
+    path = tmp_path / "members" / str(topic.id)[:16]
+    path.parent.mkdir()
+    path.write_bytes(file.encode(Table({}, {}, cursors[0] if has_cursor else None), NOW))
+    monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
+    with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
+        found = contacts.members("ticket", NOW)
+    assert ([row.id for row in found.rows], found.problem) == ([str(shell.ids[-1])] if has_cursor else [], None)
 
 
 def test_a_damaged_line_stays_a_loss_after_the_file_is_rewritten(tmp_path: Path) -> None:

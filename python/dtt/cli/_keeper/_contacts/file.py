@@ -17,11 +17,15 @@ _END_OF_TIMES = 32_503_680_000
 
 
 def encode(table: Table, now: int) -> bytes:
+    # Another thread may move the cursor, and the file must have all members up to the cursor that it names.
+    cursor = table.cursor
     lines: list[list[object]] = [["stored", hour, count] for hour, count in table.stored_by_hour(now).items() if count]
     for member, contact in table.contacts(now).items():
         times = [contact.first_seen, contact.last_seen, contact.last_message]
         visits = [contact.session, contact.has_connected, contact.has_returned]
         lines.append(["member", member, *times, *visits, contact.nick])
+    if cursor is not None:
+        lines.append(["cursor", cursor])
     return "".join(f"{json.dumps(line)}\n" for line in lines).encode()
 
 
@@ -29,6 +33,7 @@ def decode(content: bytes) -> tuple[Table, int]:
     """The table, and the number of lines that cannot be read. A later version may append fields to a line."""
     contacts: dict[str, Contact] = {}
     stored: dict[int, int] = {}
+    cursor = None
     damaged = 0
     for line in filter(str.strip, _files.displayed(content).split("\n")):
         match _fields(line):
@@ -36,9 +41,11 @@ def decode(content: bytes) -> tuple[Table, int]:
                 stored[hour] = count
             case ["member", str(member), *rest] if re.fullmatch("[0-9a-f]{64}", member) and (found := _contact(rest)):
                 contacts[member] = found
+            case ["cursor", position, *_] if type(position) is int and 0 <= position < 1 << 63:
+                cursor = position
             case _:
                 damaged += 1
-    return Table(contacts, stored), damaged
+    return Table(contacts, stored, cursor), damaged
 
 
 def _fields(line: str) -> list[object]:

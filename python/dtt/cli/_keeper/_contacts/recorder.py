@@ -24,6 +24,9 @@ IDLE_READ_INTERVAL = 60
 #: How long a keeper that stops waits for the log's last messages, in seconds. The disk may hang.
 STOP_WAIT = 2
 
+#: A cursor that no log knows.
+UNKNOWN_CURSOR = (1 << 63) - 1
+
 
 class Recorder:
     """Has to be made right after the join, since it takes what the log already holds for the work of earlier runs."""
@@ -45,11 +48,14 @@ class Recorder:
         saved_members = set(self.table.contacts(int(time.time())))
         self._listener = Listener(topic, self.table)
 
+        saved_cursor = self._saver.loaded_cursor
         # A full table has dropped members on purpose.
-        if has_run_before and self._saver.is_loaded and len(saved_members) < MAX_MEMBERS:
+        if has_run_before and saved_cursor is not None and len(saved_members) < MAX_MEMBERS:
             # The health check reports a closed topic and a failing log.
             with contextlib.suppress(dtt.DttError, OSError):
-                self._add_forgotten(saved_members | {str(own_id)})
+                self._add_forgotten(saved_members | {str(own_id)}, saved_cursor)
+        if saved_cursor not in (None, self.table.cursor):
+            self._saver.save()
 
     def members(self, ticket_name: str, now: int) -> Members:
         """The members, without this keeper and without removed keys."""
@@ -102,24 +108,30 @@ class Recorder:
         last = self._listener.take_span()
         self._start_reading(last, Span()).join(STOP_WAIT)
         self._log.close(last)
+        # Every log knows an empty log's cursor. But if this log has messages at the next start, a backup has replaced it.
+        if self.table.cursor == 0:
+            self.table.cursor = UNKNOWN_CURSOR
         self._saver.save()
 
-    def _add_forgotten(self, known: set[str]) -> None:
-        """Compares the saved contacts with both ends of the log, since reading all of it would take too long.
+    def _add_forgotten(self, known: set[str], saved_cursor: int) -> None:
+        """Compares the saved contacts with the ends of the log, since reading all of it would take too long.
 
-        A crash loses the members of its last minute, who are at the newest end. An unknown author at the oldest end
-        shows that the contacts do not cover this log, as when a backup has replaced the log of a new keeper.
+        A crash loses the members of its last minute, who follow the saved cursor. An unknown author before that cursor
+        is one whom the operator has deleted. But a backup may have replaced the log that the cursor comes from. An
+        unknown author at the oldest end then shows that the contacts do not cover this log.
         """
-        oldest = stored.sample_authors(self.topic, 0)
-        newest = stored.sample_authors(self.topic, self.topic.cursor_before(stored.SAMPLE_ENTRIES))
-        if oldest.keys() - known:
-            self._saver.note_loss()
+        before_newest = self.topic.cursor_before(stored.SAMPLE_ENTRIES)
+        if stored.knows_cursor(self.topic, saved_cursor):
+            authors = stored.sample_authors(self.topic, max(saved_cursor, before_newest))
+        else:
+            oldest = stored.sample_authors(self.topic, 0)
+            authors = oldest | stored.sample_authors(self.topic, before_newest)
+            if oldest.keys() - known:
+                self._saver.note_loss()
 
         present = known | set(self.table.contacts(int(time.time())))
-        forgotten = {author: contact for author, contact in (oldest | newest).items() if author not in present}
+        forgotten = {author: contact for author, contact in authors.items() if author not in present}
         self.table.add_earlier(Table(forgotten, {}))
-        if (oldest | newest).keys() - known:
-            self._saver.save()
 
     def _start_reading(self, *spans: Span) -> threading.Thread:
         """Reads in a thread, so that a disk which hangs does not stop the keeper's main loop."""

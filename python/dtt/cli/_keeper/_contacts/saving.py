@@ -45,6 +45,8 @@ class Saver:
 
         self._has_warned = False
         self.is_loaded = False
+        #: How far the file covered its log when it was loaded.
+        self.loaded_cursor: int | None = None
         try:
             self._load()
         except OSError as error:
@@ -110,6 +112,7 @@ class Saver:
 
         self._saved_members = earlier.contacts(int(time.time()))
         self._table.add_earlier(earlier)
+        self.loaded_cursor = earlier.cursor
         # Lines cannot be appended to a file that an editor has saved in another encoding.
         is_plain = content is not None and content.isascii()
         self._saved = content if is_plain and not damaged else None
@@ -143,6 +146,7 @@ class Saver:
         """After a crash, an outdated time can only cause a false alarm. A forgotten device would cause none at all."""
         now = int(time.time())
         changes = self._table.changes
+        cursor = self._table.cursor
         contacts = self._table.contacts(now)
         saved = self._saved_members
         new = [member for member in contacts if member not in saved]
@@ -151,7 +155,7 @@ class Saver:
         appended = {member: contacts[member] for member in new + changed[:MAX_UPDATES]}
 
         # An editor may have left the last line without its end.
-        content = b"\n" + file.encode(Table(appended, self._table.stored_by_hour(now)), now)
+        content = b"\n" + file.encode(Table(appended, self._table.stored_by_hour(now), cursor), now)
         with self._path.open("r+b") as opened:
             opened.seek(0, os.SEEK_END)
             opened.write(content)

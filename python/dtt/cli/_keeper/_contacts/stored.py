@@ -39,6 +39,12 @@ def sample_authors(topic: blocking.Topic, after: int) -> dict[str, Contact]:
     return authors
 
 
+def knows_cursor(topic: blocking.Topic, cursor: int) -> bool:
+    """Whether the cursor comes from this log, and the log can go on from there."""
+    with topic.stored_after(cursor) as entries:
+        return not isinstance(next(entries, None), dtt.Lagged)
+
+
 class LogReader:
     """Begins at the log's present end. Unlike a subscriber with a cursor, it reads only during a call."""
 
@@ -47,6 +53,7 @@ class LogReader:
         self._own_id = own_id
         self._table = table
         self._cursor = topic.cursor_before(0)
+        table.cursor = self._cursor
         #: Whether the cursor is that of a span's last message. Otherwise the reader may have overtaken the events, and
         #: the next span may begin before the cursor.
         self._is_at_end_of_span = False
@@ -64,6 +71,7 @@ class LogReader:
             self._uncounted = span.count
         try:
             self._pass(span)
+            self._table.cursor = self._cursor
         finally:
             with self._lock:
                 self._uncounted = 0

@@ -69,7 +69,7 @@ class Members:
 class Table:
     """Any thread may use it."""
 
-    def __init__(self, contacts: Mapping[str, Contact], stored: Mapping[int, int]) -> None:
+    def __init__(self, contacts: Mapping[str, Contact], stored: Mapping[int, int], cursor: int | None = None) -> None:
         self._lock = threading.Lock()
         self._contacts = dict(contacts)
         #: The number of stored messages, by the hour since the epoch.
@@ -79,6 +79,8 @@ class Table:
         self._listed: frozenset[str] = frozenset()
         #: Grows with each contact and each count of messages, but not while members only stay connected.
         self.changes = 0
+        #: The authors of the log's messages up to this cursor have been noted. A file of 0.1.10 does not say that.
+        self.cursor = cursor
 
     def add_earlier(self, earlier: Table) -> None:
         """Takes over the table of the keeper's earlier runs, which no other thread may use."""
