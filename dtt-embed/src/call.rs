@@ -6,7 +6,7 @@ use std::{
     fmt,
     hash::{DefaultHasher, Hash, Hasher},
     pin::Pin,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex, MutexGuard, Weak},
     task::{Context, Poll, Wake, Waker},
 };
 
@@ -148,22 +148,42 @@ pub fn try_now<T: Send + 'static, F: Future<Output = T> + Send + Unpin + 'static
 ) -> Result<Poll<T>> {
     let begin = || {
         let mut future = make();
-        // Outside of `wait`, whose frames would add to the stack that the caller needs. Without a context, `wait` fails.
+        // Outside of `finish`, whose frames would add to the stack that the caller needs. Without a context, `finish` fails.
         let first = match runtime::context() {
             Some(_context) => Pin::new(&mut future).poll(&mut Context::from_waker(Waker::noop())),
             None => Poll::Pending,
         };
-        Ok(Box::pin(async move {
+        Box::pin(async move {
             match first {
                 Poll::Ready(result) => Ok(result),
                 Poll::Pending => runtime::result(runtime::call(future)?.await),
             }
-        }))
+        })
     };
-    wait(arguments, begin).and_then(|found| match found {
+
+    // The lock keeps another thread from making the call pending after this future has begun.
+    let call = entered();
+    let locked = call.as_deref().map(|call| (call, call.pending.lock().unpoisoned()));
+    let is_pending = locked.as_ref().is_some_and(|(_, place)| place.is_some());
+    let begun = if is_pending { None } else { Some(begin()) };
+    finish(locked, arguments, begun)
+}
+
+/// Like [`wait`], for a future that has just begun. Without one, it goes on with the future of the pending call.
+fn finish<T, F: Future<Output = Result<T>> + Send + Unpin + 'static>(
+    locked: Option<(&Call, MutexGuard<'_, Option<Pending>>)>,
+    arguments: impl Hash,
+    begun: Option<F>,
+) -> Result<Poll<T>> {
+    let take_begun = || begun.ok_or(Error::CallPending);
+    let found = match locked {
+        Some((call, mut place)) => call.look_in(&mut place, arguments, take_begun)?,
+        None => Poll::Ready(runtime::wait(take_begun()?)?),
+    };
+    match found {
         Poll::Ready(result) => result.map(Poll::Ready),
         Poll::Pending => Ok(Poll::Pending),
-    })
+    }
 }
 
 impl Call {
@@ -192,8 +212,17 @@ impl Call {
         arguments: impl Hash,
         make: impl FnOnce() -> Result<F>,
     ) -> Result<Poll<F::Output>> {
+        self.look_in(&mut self.pending.lock().unpoisoned(), arguments, make)
+    }
+
+    /// `place` is this call's `pending`, which the caller has locked.
+    fn look_in<F: Future + Send + Unpin + 'static>(
+        &self,
+        place: &mut Option<Pending>,
+        arguments: impl Hash,
+        make: impl FnOnce() -> Result<F>,
+    ) -> Result<Poll<F::Output>> {
         let _context = runtime::handle()?.enter();
-        let mut place = self.pending.lock().unpoisoned();
         let begun_with = place.as_ref().map(|pending| pending.arguments);
         if place.as_ref().is_some_and(|pending| !pending.future.is::<F>() || pending.arguments != hash_of(&arguments)) {
             return Err(Error::CallPending);

@@ -297,6 +297,7 @@ static int changed(void) {
     CALL(dtt_removal_unanswered, dtt_removal_unanswered(removal, 0) != NULL)                                            \
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
     CALL(an_earlier_message, !dtt_topic_post(by_name, bytes("first"), 5, room, values, values + 1, &error))            \
+    CALL(a_post_without_waiting, posted_without_waiting())                                                             \
     CALL(dtt_topic_post, !dtt_topic_post(by_name, bytes("hello"), 5, room, values, values + 1, &error))                \
     CALL(dtt_topic_confirm,                                                                                            \
          dtt_topic_confirm(by_name, room, DTT_ID_LEN, values[0], values[1], 8, 1, NULL) == DTT_TIMEOUT)                \
@@ -339,6 +340,15 @@ static int without_waiting(void) {
     dtt_call_enter(call, &error);
     dtt_status_t status = dtt_node_spawn(config, &begun, &error);
     return dtt_call_enter(NULL, &error) == DTT_OK && (status == DTT_EMPTY || status == DTT_OK);
+}
+
+static int posted_without_waiting(void) {
+    static dtt_call_t *posting;
+    dtt_status_t status = DTT_EMPTY;
+    if (dtt_call_new(&posting, &error) != DTT_OK || dtt_call_enter(posting, &error) != DTT_OK) return 0;
+    while (status == DTT_EMPTY) status = dtt_topic_post(by_name, bytes("early"), 5, room, values, values + 1, &error);
+    dtt_call_free(posting);
+    return status == DTT_OK;
 }
 
 static int subscribed(void) { return dtt_topic_subscribe(topic, &called, &error) == DTT_OK; }
