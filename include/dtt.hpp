@@ -149,6 +149,11 @@ inline void wait_for_ended_callbacks() noexcept {
     dtt_callbacks_wait(limit_ms, nullptr);
 }
 
+// A join or a sync can be the last holder of callbacks, since the program may destroy their topic during the call.
+struct waits_at_return {
+    ~waits_at_return() { wait_for_ended_callbacks(); }
+};
+
 // Frees a handle, and waits for the callbacks that end with it.
 template <auto Free>
 struct waiting_freer {
@@ -1651,6 +1656,7 @@ public:
     /// A lost message is reported only once, so do not repeat the call until it returns true. sync_report() tells a loss from a
     /// timeout.
     bool sync(duration limit) const {
+        const detail::waits_at_return waiting;
         detail::report err;
         dtt_status_t status = dtt_node_sync(handle_.get(), detail::ms(limit), err);
         if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);
@@ -1669,6 +1675,7 @@ public:
     // Throws dtt::error with:
     // - DTT_CLOSED: the node is closed. An incomplete outcome is no error.
     dtt::sync_report sync_report(duration limit) const {
+        const detail::waits_at_return waiting;
         char *outcome = nullptr;
         bool keeper_answered = false;
         detail::call(dtt_node_sync_report, handle_.get(), detail::ms(limit), &outcome, &keeper_answered);
@@ -1686,13 +1693,16 @@ public:
 
 private:
     topic open(bytes_view name, bytes_view secret, const dtt_join_options_t *options) const {
+        const detail::waits_at_return waiting;
         return topic(detail::make<dtt_topic_t>(dtt_node_join, handle_.get(), name.data(), name.size(), secret.data(),
                                                secret.size(), options));
     }
     topic open_ticket(const ticket &by, const dtt_join_options_t *options) const {
+        const detail::waits_at_return waiting;
         return topic(detail::make<dtt_topic_t>(dtt_node_join_ticket, handle_.get(), by.text().c_str(), options));
     }
     topic open_id(const dtt::id &of, bytes_view secret, const dtt_join_options_t *options) const {
+        const detail::waits_at_return waiting;
         return topic(detail::make<dtt_topic_t>(dtt_node_join_id, handle_.get(), of.data(), of.size(), secret.data(),
                                                secret.size(), options));
     }

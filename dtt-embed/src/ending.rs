@@ -7,7 +7,7 @@ use std::{
     cell::Cell,
     fmt,
     sync::{
-        Arc, Condvar, Mutex,
+        Arc, Condvar, Mutex, Weak,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -151,6 +151,38 @@ impl JoinUse {
         if let Some(rotation) = &self.rotation {
             handle.keep(rotation.clone());
         }
+    }
+}
+
+/// The rotations that a node's joins were given. A sync keeps all topics open, so it holds these until it has returned.
+#[derive(Debug, Default)]
+pub(crate) struct Rotations {
+    all: Vec<Weak<Registration>>,
+    /// What the syncs that are in progress share.
+    held: Weak<TopicCallbacks>,
+}
+
+impl Rotations {
+    pub(crate) fn add(&mut self, rotation: &Arc<Registration>) {
+        let added = Arc::downgrade(rotation);
+        self.all.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&added));
+        self.all.push(added);
+
+        // A sync finds its topics on another thread, so it may still find this join's.
+        if let Some(held) = self.held.upgrade() {
+            TopicUse::new(held).keep(rotation.clone());
+        }
+    }
+
+    pub(crate) fn use_all(&mut self) -> TopicUse {
+        if let Some(held) = self.held.upgrade() {
+            return TopicUse::new(held);
+        }
+
+        let rotations = self.all.iter().filter_map(Weak::upgrade).collect();
+        let held = Arc::new(Mutex::new(rotations));
+        self.held = Arc::downgrade(&held);
+        TopicUse::new(held)
     }
 }
 

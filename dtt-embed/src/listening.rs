@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use crate::{
     answering::{Answerer, Answering, Callback, inside, wait_for},
     bell::Bell,
-    ending::{JoinUse, Registration, TopicCallbacks, TopicUse},
+    ending::{JoinUse, Registration, Rotations, TopicCallbacks, TopicUse},
     error::Result,
     exit,
     owned::Owned,
@@ -277,6 +277,7 @@ pub struct Listeners {
     callbacks: Mutex<HashMap<u64, UsedTopic>>,
     /// Locked after `callbacks`.
     joins: Mutex<Vec<Weak<JoinUse>>>,
+    rotations: Mutex<Rotations>,
 }
 
 /// A topic that the program has used. It is still in use if `callbacks` can be upgraded.
@@ -325,6 +326,10 @@ impl Listeners {
 
     /// For a join that begins. With a `topic_id`, the join holds that topic from now on, whether it is open already or is opened later.
     pub fn begin_join(&self, topic_id: Option<TopicId>, rotation: Option<Arc<Registration>>) -> Arc<JoinUse> {
+        if let Some(rotation) = &rotation {
+            self.rotations.lock().unpoisoned().add(rotation);
+        }
+
         let join = Arc::new(JoinUse { topic_id, topics: Mutex::default(), rotation });
         let topics = self.callbacks.lock().unpoisoned();
         for used in topics.values().filter(|used| Some(used.id) == topic_id) {
@@ -339,14 +344,7 @@ impl Listeners {
 
     /// For a call that keeps all of the node's topics open. The topics need their rotations until then, but not their handlers.
     pub fn use_rotations(&self) -> TopicUse {
-        let topics: Vec<_> =
-            self.callbacks.lock().unpoisoned().values().filter_map(|used| used.callbacks.upgrade()).collect();
-        let mut rotations = Vec::new();
-        for callbacks in topics {
-            let callbacks = callbacks.lock().unpoisoned();
-            rotations.extend(callbacks.iter().filter(|registration| !registration.0.is_handler()).cloned());
-        }
-        TopicUse::new(Arc::new(Mutex::new(rotations)))
+        self.rotations.lock().unpoisoned().use_all()
     }
 
     /// Like [`crate::answer_requests`], and closing waits for the answerer. Fails if the topic is closed.

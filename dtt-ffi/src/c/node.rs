@@ -168,14 +168,15 @@ impl dtt_node_t {
         call::run((self.node.id(), arguments), || run(node))
     }
 
-    /// Like [`Self::run`], for a sync. It keeps all topics open, so no destructor of a topic may wait for a rotation while it is pending.
+    /// Like [`Self::run`], for a sync. It keeps all topics open, so no destructor may wait for a rotation until it has returned.
     fn sync<F: Future<Output = Result<SyncReport>> + Send + 'static>(
         &self,
         sync: impl FnOnce(Node) -> F + Send + 'static,
     ) -> Outcome<SyncReport> {
+        let rotations = self.listeners.use_rotations();
         let found = self.run((), sync);
         if found.as_ref().is_err_and(|fault| fault.status == dtt_status_t::DTT_EMPTY) {
-            use_topic_while_pending(|| self.listeners.use_rotations());
+            use_topic_while_pending(|| rotations);
         }
         Ok(found??)
     }

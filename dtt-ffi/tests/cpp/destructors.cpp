@@ -149,6 +149,45 @@ void a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(const members &
     check(rotation.is_destroyed, "the rotation is destroyed with the sync");
 }
 
+void a_rotation_ends_with_a_sync_on_another_thread(const members &net) {
+    probe rotation;
+    const dtt::node node(net.testnet.config());
+    auto topic = std::make_unique<dtt::topic>(node.join(dtt::ticket::create(), dtt::join_options().rotate(rotation.callback())));
+    const dtt::ticket ticket = topic->ticket(true);
+    node.pause();
+    std::thread syncing([&] {
+        check(node.sync(2min), "the sync completes");
+        check(rotation.is_destroyed, "the rotation is destroyed when the sync returns");
+    });
+    while (node.is_paused()) std::this_thread::sleep_for(1ms);
+    topic.reset();
+    check(!rotation.is_destroyed, "the rotation stays while the other thread syncs");
+
+    const auto same_rotation = [](const auto &...) { return dtt::id{}; };
+    const dtt::topic other_member = net.client.join(ticket, dtt::join_options().rotate(same_rotation));
+    syncing.join();
+}
+
+// The rotation passes from a join to a sync, and from that sync to a second one.
+void a_rotation_ends_with_the_last_of_several_calls(const members &net) {
+    probe rotation;
+    const dtt::node node(net.testnet.config());
+    std::optional<dtt::pending_call> joining(std::in_place), first(std::in_place), second(std::in_place);
+    const auto join = [&] { return node.join(dtt::ticket::create(), dtt::join_options().rotate(rotation.callback()).timeout(2min)); };
+    const auto sync = [&] { return node.sync(2min); };
+    check(!joining->attempt(join), "the join is pending");
+    while (node.stats()[DTT_STAT_NODE_TOPICS] == 0) std::this_thread::sleep_for(1ms);
+
+    node.pause();
+    check(!first->attempt(sync), "the first sync is pending");
+    while (node.is_paused()) std::this_thread::sleep_for(1ms);
+    joining.reset();
+    check(!second->attempt(sync), "the second sync is pending");
+    first.reset();
+    second.reset();
+    check(rotation.is_destroyed, "the rotation is destroyed with the last sync");
+}
+
 // An event loop joins an open topic again, and destroys its old object before it has taken the result.
 void a_pending_join_keeps_the_handler(const members &net) {
     probe handler, ready;
@@ -230,6 +269,30 @@ void a_handler_ends_with_a_join_that_is_given_up(const members &net, const Place
         check(!handler.is_destroyed, "the handler stays while the first join holds its topic");
     }
     check(handler.is_destroyed, "the handler is destroyed with the call");
+}
+
+void a_handler_ends_with_a_failed_join_on_another_thread(const members &net) {
+    probe handler;
+    auto topic = net.join();
+    const dtt::ticket ticket = topic->ticket();
+    topic->on_request(handler.callback());
+    // The destructor of the options would wait too, so they outlive the thread.
+    dtt::join_options options;
+    options.timeout(2s);
+    std::thread joining([&] {
+        try {
+            net.service.join(ticket, options);
+            check(false, "the join finds no neighbor");
+        } catch (const dtt::error &failed) {
+            check(failed.status() == DTT_TIMEOUT, "the join times out");
+        }
+    });
+
+    // The result is the same in either order. The pause makes it likely that the join is the last holder.
+    std::this_thread::sleep_for(500ms);
+    topic.reset();
+    joining.join();
+    check(handler.is_destroyed, "the handler is destroyed when the join has thrown");
 }
 
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
@@ -402,10 +465,13 @@ int main() {
     a_rotation_ends_with_its_topic(net);
     a_rotation_ends_with_a_pending_call_that_outlives_the_topic(net);
     a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(net);
+    a_rotation_ends_with_a_sync_on_another_thread(net);
+    a_rotation_ends_with_the_last_of_several_calls(net);
     a_pending_join_keeps_the_handler(net);
     a_pending_invitation_keeps_the_handler(net);
     a_handler_ends_with_a_join_that_is_given_up(net, dtt::ticket::create());
     a_handler_ends_with_a_join_that_is_given_up(net, "name", "secret");
+    a_handler_ends_with_a_failed_join_on_another_thread(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
