@@ -92,10 +92,10 @@ def test_the_file_may_come_from_notepad() -> None:
 def fuzzed_line(chance: random.Random) -> bytes:
     """A line of any kind, with wrong fields and wrong bytes."""
     odd: list[Any] = [None, True, -1, 0, 0.5, 32_503_679_999, 32_503_680_000, 10**400, float("nan"), [], {}]
-    odd += ["", "\ud800", "\x1b[2J\t\n\u2028", NICK, key(2) + "\n", "member", "stored", "cursor"]
+    odd += ["", "\ud800", "\x1b[2J\t\n\u2028", NICK, key(2) + "\n", "member", "stored"]
     pieces = [b"", b"-", b"9" * 5000, b"[" * 2000, b"\xff", b"\0", b"1e999", b'"', b",", b"\n", chance.randbytes(3)]
 
-    kinds = [MEMBER.replace(b"000", b"aaa"), b'["stored", %d, 7]' % (NOW // 3600), b'["cursor", 9]']
+    kinds = [MEMBER.replace(b"000", b"aaa"), b'["stored", %d, 7]' % (NOW // 3600), b'["stored", 1, 0, 9]']
     fields = json.loads(chance.choice(kinds))
     for _ in range(chance.randrange(3)):
         fields[chance.randrange(len(fields))] = chance.choice(odd)

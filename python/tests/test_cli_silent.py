@@ -197,13 +197,14 @@ def test_a_crash_after_a_new_keepers_first_message_is_no_loss(shell: Shell, tmp_
     assert members(shell, folder, "--silent", "1h") == (0, {})
 
 
+@pytest.mark.parametrize("cursor", [0, saving.UNKNOWN_CURSOR], ids=["killed", "stopped"])
 @pytest.mark.parametrize("forgotten", [None, "oldest", "newest"])
 def test_contacts_that_lack_an_author_of_the_log(
-    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, forgotten: str | None
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, forgotten: str | None, cursor: int
 ) -> None:
     monkeypatch.setattr(stored, "SAMPLE_ENTRIES", 1)
     topic = shell.member(log=tmp_path / "log")
-    saved = Table({}, {}, cursor=5)
+    saved = Table({}, {}, cursor)
     for end in "oldest", "newest":
         with shell.member() as author:
             author.confirm(author.post(b"reading"), 1, PATIENCE)
@@ -234,9 +235,21 @@ def test_a_backup_in_place_of_a_new_keepers_log_is_a_loss(shell: Shell, tmp_path
         assert "lost its earlier contacts" in str(contacts.members("ticket", NOW).problem)
 
 
-@pytest.mark.parametrize("has_cursor", [True, False], ids=["today", "0.1.10"])
+def test_a_restored_keeper_lists_the_authors_of_its_log(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    with shell.member() as author:
+        author.confirm(author.post(b"reading"), 1, PATIENCE)
+
+    monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
+    with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
+        assert [row.id for row in contacts.members("ticket", NOW).rows] == [str(shell.ids[-1])]
+
+
+@pytest.mark.parametrize("case", ["a crash", "an older backup", "a file of 0.1.10"])
 def test_only_authors_after_the_saved_cursor_are_added(
-    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_cursor: bool
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: str
 ) -> None:
     topic = shell.member(log=tmp_path / "log")
     cursors = []
@@ -247,11 +260,13 @@ def test_only_authors_after_the_saved_cursor_are_added(
 
     path = tmp_path / "members" / str(topic.id)[:16]
     path.parent.mkdir()
-    path.write_bytes(file.encode(Table({}, {}, cursors[0] if has_cursor else None), NOW))
+    cursor = {"a crash": cursors[0], "an older backup": cursors[1] + 2**30}.get(case)
+    path.write_bytes(file.encode(Table({}, {NOW // 3600: 2}, cursor), NOW))
     monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
     with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
         found = contacts.members("ticket", NOW)
-    assert ([row.id for row in found.rows], found.problem) == ([str(shell.ids[-1])] if has_cursor else [], None)
+    added = [str(shell.ids[-1])] if case == "a crash" else []
+    assert ([row.id for row in found.rows], found.problem) == (added, None)
 
 
 def test_a_damaged_line_stays_a_loss_after_the_file_is_rewritten(tmp_path: Path) -> None:

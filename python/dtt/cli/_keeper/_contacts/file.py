@@ -19,13 +19,17 @@ _END_OF_TIMES = 32_503_680_000
 def encode(table: Table, now: int) -> bytes:
     # Another thread may move the cursor, and the file must have all members up to the cursor that it names.
     cursor = table.cursor
-    lines: list[list[object]] = [["stored", hour, count] for hour, count in table.stored_by_hour(now).items() if count]
+    stored = table.stored_by_hour(now)
+    lines: list[list[object]] = [["stored", hour, count] for hour, count in stored.items() if count]
     for member, contact in table.contacts(now).items():
         times = [contact.first_seen, contact.last_seen, contact.last_message]
         visits = [contact.session, contact.has_connected, contact.has_returned]
         lines.append(["member", member, *times, *visits, contact.nick])
+
+    # 0.1.10 skips a further field, but would report another kind of line as damage.
     if cursor is not None:
-        lines.append(["cursor", cursor])
+        hour = max(stored)
+        lines.append(["stored", hour, stored[hour], cursor])
     return "".join(f"{json.dumps(line)}\n" for line in lines).encode()
 
 
@@ -37,12 +41,12 @@ def decode(content: bytes) -> tuple[Table, int]:
     damaged = 0
     for line in filter(str.strip, _files.displayed(content).split("\n")):
         match _fields(line):
-            case ["stored", hour, count, *_] if _is_in_range(hour) and _is_in_range(count):
+            case ["stored", hour, count, *rest] if _is_in_range(hour) and _is_in_range(count):
                 stored[hour] = count
+                if rest and _is_cursor(rest[0]):
+                    cursor = rest[0]
             case ["member", str(member), *rest] if re.fullmatch("[0-9a-f]{64}", member) and (found := _contact(rest)):
                 contacts[member] = found
-            case ["cursor", position, *_] if type(position) is int and 0 <= position < 1 << 63:
-                cursor = position
             case _:
                 damaged += 1
     return Table(contacts, stored, cursor), damaged
@@ -64,6 +68,10 @@ def _contact(fields: list[object]) -> Contact | None:
             return None
         case _:
             return None
+
+
+def _is_cursor(number: object) -> TypeGuard[int]:
+    return type(number) is int and 0 <= number < 1 << 63
 
 
 def _is_in_range(number: object) -> TypeGuard[int]:

@@ -24,9 +24,6 @@ IDLE_READ_INTERVAL = 60
 #: How long a keeper that stops waits for the log's last messages, in seconds. The disk may hang.
 STOP_WAIT = 2
 
-#: A cursor that no log knows.
-UNKNOWN_CURSOR = (1 << 63) - 1
-
 
 class Recorder:
     """Has to be made right after the join, since it takes what the log already holds for the work of earlier runs."""
@@ -108,25 +105,28 @@ class Recorder:
         last = self._listener.take_span()
         self._start_reading(last, Span()).join(STOP_WAIT)
         self._log.close(last)
-        # Every log knows an empty log's cursor. But if this log has messages at the next start, a backup has replaced it.
+        # If this empty log has messages at the next start, no crash explains them, so a backup has replaced the log.
         if self.table.cursor == 0:
-            self.table.cursor = UNKNOWN_CURSOR
+            self.table.cursor = saving.UNKNOWN_CURSOR
         self._saver.save()
 
     def _add_forgotten(self, known: set[str], saved_cursor: int) -> None:
         """Compares the saved contacts with the ends of the log, since reading all of it would take too long.
 
         A crash loses the members of its last minute, who follow the saved cursor. An unknown author before that cursor
-        is one whom the operator has deleted. But a backup may have replaced the log that the cursor comes from. An
+        is one whom the operator has deleted. But another log may have replaced the one that the cursor comes from. An
         unknown author at the oldest end then shows that the contacts do not cover this log.
         """
         before_newest = self.topic.cursor_before(stored.SAMPLE_ENTRIES)
-        if stored.knows_cursor(self.topic, saved_cursor):
-            authors = stored.sample_authors(self.topic, max(saved_cursor, before_newest))
+        if stored.is_of_this_log(self.topic, saved_cursor):
+            authors = stored.sample_later_authors(self.topic, max(saved_cursor, before_newest))
         else:
             oldest = stored.sample_authors(self.topic, 0)
-            authors = oldest | stored.sample_authors(self.topic, before_newest)
-            if oldest.keys() - known:
+            newest = stored.sample_authors(self.topic, before_newest)
+            authors = oldest | newest
+            # If the log was empty at the last save, a crash explains the newest authors.
+            explained = known | set(newest) if saved_cursor == 0 else known
+            if oldest.keys() - explained:
                 self._saver.note_loss()
 
         present = known | set(self.table.contacts(int(time.time())))

@@ -25,6 +25,9 @@ REWRITE_RATE = 500
 #: Between two rewrites, each save appends the new members and at most this many changed ones.
 MAX_UPDATES = 100
 
+#: A cursor that belongs to no log.
+UNKNOWN_CURSOR = (1 << 63) - 1
+
 
 class Saver:
     def __init__(self, path: Path, table: Table, has_run_before: bool) -> None:
@@ -112,7 +115,7 @@ class Saver:
 
         self._saved_members = earlier.contacts(int(time.time()))
         self._table.add_earlier(earlier)
-        self.loaded_cursor = earlier.cursor
+        self.loaded_cursor = earlier.cursor if content and not damaged else UNKNOWN_CURSOR
         # Lines cannot be appended to a file that an editor has saved in another encoding.
         is_plain = content is not None and content.isascii()
         self._saved = content if is_plain and not damaged else None

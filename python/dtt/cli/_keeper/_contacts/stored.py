@@ -20,6 +20,9 @@ from dtt.cli._keeper._contacts.table import Contact, Table
 SAMPLE_ENTRIES = 100
 SAMPLE_BYTES = 4 << 20
 
+#: Logs begin at random cursors below 2^52, and each start skips up to 2^29. So only cursors of one log lie this close.
+MAX_CURSOR_DISTANCE = 1 << 40
+
 
 def sample_authors(topic: blocking.Topic, after: int) -> dict[str, Contact]:
     """The authors of the first messages after a cursor, each as last seen when it sent its message."""
@@ -39,10 +42,16 @@ def sample_authors(topic: blocking.Topic, after: int) -> dict[str, Contact]:
     return authors
 
 
-def knows_cursor(topic: blocking.Topic, cursor: int) -> bool:
-    """Whether the cursor comes from this log, and the log can go on from there."""
+def sample_later_authors(topic: blocking.Topic, cursor: int) -> dict[str, Contact]:
+    """Like :func:`sample_authors`, but an older copy of the log, which does not know the cursor, has none."""
     with topic.stored_after(cursor) as entries:
-        return not isinstance(next(entries, None), dtt.Lagged)
+        is_unknown = isinstance(next(entries, None), dtt.Lagged)
+    return {} if is_unknown else sample_authors(topic, cursor)
+
+
+def is_of_this_log(topic: blocking.Topic, cursor: int) -> bool:
+    """Also true for a cursor from a later state of the log, whose backup this file is."""
+    return cursor != 0 and abs(cursor - topic.cursor_before(0)) < MAX_CURSOR_DISTANCE
 
 
 class LogReader:
