@@ -7,13 +7,13 @@ use std::{
     cell::Cell,
     fmt,
     sync::{
-        Arc, Condvar, Mutex, Weak,
+        Arc, Condvar, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
 
-use dtt_core::{TopicId, sync::Unpoisoned};
+use dtt_core::{Topic, TopicId, sync::Unpoisoned};
 
 use crate::{
     answering::{Callback, wait_for},
@@ -136,6 +136,8 @@ pub struct JoinUse {
     /// Set if the id alone tells which topic is meant.
     pub(crate) topic_id: Option<TopicId>,
     pub(crate) topics: Mutex<Vec<TopicUse>>,
+    /// Keeps an open topic from closing before the join's task has found it.
+    pub(crate) _open: Vec<Arc<Topic>>,
     /// The rotation of the join's options, which the program may free meanwhile too.
     pub(crate) rotation: Option<Arc<Registration>>,
 }
@@ -151,38 +153,6 @@ impl JoinUse {
         if let Some(rotation) = &self.rotation {
             handle.keep(rotation.clone());
         }
-    }
-}
-
-/// The rotations that a node's joins were given. A sync keeps all topics open, so it holds these until it has returned.
-#[derive(Debug, Default)]
-pub(crate) struct Rotations {
-    all: Vec<Weak<Registration>>,
-    /// What the syncs that are in progress share.
-    held: Weak<TopicCallbacks>,
-}
-
-impl Rotations {
-    pub(crate) fn add(&mut self, rotation: &Arc<Registration>) {
-        let added = Arc::downgrade(rotation);
-        self.all.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&added));
-        self.all.push(added);
-
-        // A sync finds its topics on another thread, so it may still find this join's.
-        if let Some(held) = self.held.upgrade() {
-            TopicUse::new(held).keep(rotation.clone());
-        }
-    }
-
-    pub(crate) fn use_all(&mut self) -> TopicUse {
-        if let Some(held) = self.held.upgrade() {
-            return TopicUse::new(held);
-        }
-
-        let rotations = self.all.iter().filter_map(Weak::upgrade).collect();
-        let held = Arc::new(Mutex::new(rotations));
-        self.held = Arc::downgrade(&held);
-        TopicUse::new(held)
     }
 }
 

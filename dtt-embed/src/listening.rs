@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use crate::{
     answering::{Answerer, Answering, Callback, inside, wait_for},
     bell::Bell,
-    ending::{JoinUse, Registration, Rotations, TopicCallbacks, TopicUse},
+    ending::{JoinUse, Registration, TopicCallbacks, TopicUse},
     error::Result,
     exit,
     owned::Owned,
@@ -277,7 +277,9 @@ pub struct Listeners {
     callbacks: Mutex<HashMap<u64, UsedTopic>>,
     /// Locked after `callbacks`.
     joins: Mutex<Vec<Weak<JoinUse>>>,
-    rotations: Mutex<Rotations>,
+    /// The rotations that the syncs in progress hold together. Locked before `callbacks`.
+    syncing: Mutex<Weak<TopicCallbacks>>,
+    handles: Mutex<Vec<Weak<Topic>>>,
 }
 
 /// A topic that the program has used. It is still in use if `callbacks` can be upgraded.
@@ -324,27 +326,54 @@ impl Listeners {
         TopicUse::new(callbacks)
     }
 
+    /// For a new handle of the topic itself. While the handle keeps the result, a join can take hold of the topic without waiting.
+    pub fn share(&self, topic: &Topic) -> Arc<Topic> {
+        let shared = Arc::new(topic.clone());
+        remember(&mut self.handles.lock().unpoisoned(), &shared);
+        shared
+    }
+
     /// For a join that begins. With a `topic_id`, the join holds that topic from now on, whether it is open already or is opened later.
     pub fn begin_join(&self, topic_id: Option<TopicId>, rotation: Option<Arc<Registration>>) -> Arc<JoinUse> {
-        if let Some(rotation) = &rotation {
-            self.rotations.lock().unpoisoned().add(rotation);
-        }
-
-        let join = Arc::new(JoinUse { topic_id, topics: Mutex::default(), rotation });
+        let mut open = alive(&self.handles);
+        open.retain(|topic| Some(*topic.id()) == topic_id);
+        let join = Arc::new(JoinUse { topic_id, topics: Mutex::default(), _open: open, rotation });
         let topics = self.callbacks.lock().unpoisoned();
         for used in topics.values().filter(|used| Some(used.id) == topic_id) {
             if let Some(callbacks) = used.callbacks.upgrade() {
                 join.add(TopicUse::new(callbacks));
             }
         }
-
         remember(&mut self.joins.lock().unpoisoned(), &join);
+        drop(topics);
+
+        // A sync finds its topics on another thread, so it may still find this join's.
+        let syncing = self.syncing.lock().unpoisoned().upgrade();
+        if let Some(rotations) = syncing {
+            join.pass_to(&TopicUse::new(rotations));
+        }
         join
     }
 
-    /// For a call that keeps all of the node's topics open. The topics need their rotations until then, but not their handlers.
+    /// For a sync, which keeps all of the node's topics open. The topics need their rotations until then, but not their handlers.
     pub fn use_rotations(&self) -> TopicUse {
-        self.rotations.lock().unpoisoned().use_all()
+        let mut syncing = self.syncing.lock().unpoisoned();
+        if let Some(rotations) = syncing.upgrade() {
+            return TopicUse::new(rotations);
+        }
+
+        // The joins come first, since a join that returns meanwhile passes its rotation to its topic.
+        let mut rotations: Vec<_> = alive(&self.joins).iter().filter_map(|join| join.rotation.clone()).collect();
+        let topics: Vec<_> =
+            self.callbacks.lock().unpoisoned().values().filter_map(|used| used.callbacks.upgrade()).collect();
+        for callbacks in topics {
+            let callbacks = callbacks.lock().unpoisoned();
+            rotations.extend(callbacks.iter().filter(|registration| !registration.0.is_handler()).cloned());
+        }
+
+        let rotations = Arc::new(Mutex::new(rotations));
+        *syncing = Arc::downgrade(&rotations);
+        TopicUse::new(rotations)
     }
 
     /// Like [`crate::answer_requests`], and closing waits for the answerer. Fails if the topic is closed.

@@ -39,6 +39,8 @@ pub struct dtt_topic_t {
     pub(super) topic: Topic,
     pub(super) listeners: Arc<Listeners>,
     pub(super) usage: TopicUse,
+    /// What a join of the same topic takes hold of.
+    _shared: Option<Arc<Topic>>,
 }
 
 impl Opaque for dtt_topic_t {
@@ -47,12 +49,12 @@ impl Opaque for dtt_topic_t {
 
 impl dtt_topic_t {
     pub(super) fn new(topic: Topic, listeners: Arc<Listeners>) -> Self {
-        Self { usage: listeners.use_topic(&topic), topic, listeners }
+        Self { usage: listeners.use_topic(&topic), _shared: Some(listeners.share(&topic)), topic, listeners }
     }
 
     /// A copy for a call in the background, which does not count among the program's handles.
     pub(super) fn for_background(&self) -> Self {
-        Self { topic: self.topic.clone(), listeners: self.listeners.clone(), usage: TopicUse::default() }
+        Self { topic: self.topic.clone(), listeners: self.listeners.clone(), usage: TopicUse::default(), _shared: None }
     }
 
     /// Calls a function with the topic on the library's threads. `arguments` are those that a repeated call must not change.

@@ -189,7 +189,7 @@ void a_rotation_ends_with_the_last_of_several_calls(const members &net) {
 }
 
 // An event loop joins an open topic again, and destroys its old object before it has taken the result.
-void a_pending_join_keeps_the_handler(const members &net) {
+void a_pending_join_keeps_the_handler(const members &net, bool waits_until_ready) {
     probe handler, ready;
     auto old = net.join();
     const dtt::ticket ticket = old->ticket(true);
@@ -199,7 +199,7 @@ void a_pending_join_keeps_the_handler(const members &net) {
     dtt::pending_call call;
     call.on_ready(ready.callback());
     std::optional<dtt::topic> fresh = call.attempt(join);
-    if (!fresh) ready.wait_for_call();
+    if (!fresh && waits_until_ready) ready.wait_for_call();
     old.reset();
     check(!handler.is_destroyed, "the handler stays while a join holds its topic");
 
@@ -293,6 +293,36 @@ void a_handler_ends_with_a_failed_join_on_another_thread(const members &net) {
     topic.reset();
     joining.join();
     check(handler.is_destroyed, "the handler is destroyed when the join has thrown");
+}
+
+// The handler can return only after the attempts have ended.
+void a_failed_attempt_does_not_wait_for_a_handler(const members &net) {
+    probe handler;
+    std::promise<void> may_return;
+    auto topic = net.join();
+    const dtt::ticket ticket = topic->ticket(true);
+    topic->on_request([callback = handler.callback(), allowed = may_return.get_future().share()](const dtt::request &) {
+        const dtt::id answer = callback();
+        allowed.wait();
+        return answer;
+    });
+    auto asked = net.ask(ticket);
+    handler.wait_for_call();
+
+    // The topic is open without a rotation, so this join fails.
+    dtt::join_options options;
+    options.rotate([](const auto &...) { return dtt::id{}; });
+    {
+        dtt::pending_call call;
+        try {
+            while (!call.attempt([&] { return net.service.join(ticket, options); })) topic.reset();
+            check(false, "the join fails");
+        } catch (const dtt::error &) {
+            may_return.set_value();
+        }
+        topic.reset();
+    }
+    check(handler.is_destroyed, "the handler is destroyed with the failed call");
 }
 
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
@@ -467,11 +497,13 @@ int main() {
     a_rotation_ends_with_a_pending_sync_that_outlives_the_topic(net);
     a_rotation_ends_with_a_sync_on_another_thread(net);
     a_rotation_ends_with_the_last_of_several_calls(net);
-    a_pending_join_keeps_the_handler(net);
+    a_pending_join_keeps_the_handler(net, true);
+    a_pending_join_keeps_the_handler(net, false);
     a_pending_invitation_keeps_the_handler(net);
     a_handler_ends_with_a_join_that_is_given_up(net, dtt::ticket::create());
     a_handler_ends_with_a_join_that_is_given_up(net, "name", "secret");
     a_handler_ends_with_a_failed_join_on_another_thread(net);
+    a_failed_attempt_does_not_wait_for_a_handler(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
