@@ -323,6 +323,7 @@ void a_failed_attempt_does_not_wait_for_a_handler(const members &net) {
         topic.reset();
     }
     check(handler.is_destroyed, "the handler is destroyed with the failed call");
+    asked.wait();
 }
 
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
