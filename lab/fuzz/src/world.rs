@@ -19,6 +19,8 @@ const HEAVY: u32 = 16;
 const LATENCY: Duration = Duration::from_millis(300);
 /// The greatest time that a clock can show: the seconds of an i64.
 const UNIX_MOST: u64 = i64::MAX as u64;
+/// The seconds of clock skew for which readers of version 2 allow, by `spec/wire-v2.md`.
+const READERS_SKEW: u64 = 900;
 
 /// One event. Numbers are small so that equal ones are common.
 #[derive(Debug, Clone, Arbitrary)]
@@ -257,6 +259,13 @@ impl World {
         }
     }
 
+    /// In version 2, the spare slot is the other one of the two that readers read at present.
+    fn is_spare(&self, slot: u64) -> bool {
+        let now = self.now.unix.as_secs();
+        let read = [now.saturating_sub(READERS_SKEW), now + READERS_SKEW].map(|time| Period::at(time).number());
+        self.protocol == Protocol::V2 && slot != self.slot() && read.contains(&slot)
+    }
+
     fn up(&mut self, peer: u8) {
         if !self.tracker.is_joined() {
             self.rates.joined(self.now.mono);
@@ -351,7 +360,8 @@ impl World {
                 // A member of version 1 stores before a minute, and in a crowd once after its end.
                 let most = u64::from(self.tracker.is_joined() && self.protocol == Protocol::V1);
                 let present = self.slot();
-                assert!(slot.abs_diff(present) <= most, "a record for slot {slot} in slot {present}");
+                let is_allowed = slot.abs_diff(present) <= most || self.is_spare(slot);
+                assert!(is_allowed, "a record for slot {slot} in slot {present}");
                 assert!(content.peers().all(|peer| self.tracker.neighbors().contains(peer)));
                 self.stores += 1;
             }
