@@ -269,6 +269,23 @@ def test_only_authors_after_the_saved_cursor_are_added(
     assert ([row.id for row in found.rows], found.problem) == (added, None)
 
 
+@pytest.mark.parametrize("cursor", [0, 2**63 - 1, 2**63, -1])
+def test_the_cursor_is_saved_in_a_kind_of_line_that_0_1_10_knows(cursor: int) -> None:
+    content = file.encode(Table({}, {}, cursor), NOW)
+    assert [json.loads(line)[:3] for line in content.splitlines()] == [["stored", NOW // 3600, 0]]
+
+    table, damaged = file.decode(content)
+    assert (table.cursor, damaged) == (cursor if 0 <= cursor < 2**63 else None, 0)
+
+
+@pytest.mark.parametrize("direction", [1, -1])
+def test_the_distance_that_tells_another_log(direction: int) -> None:
+    end = 2**50
+    topic = mock.Mock(cursor_before=lambda count: end)
+    assert stored.is_of_this_log(topic, end + direction * (2**40 - 1))
+    assert not stored.is_of_this_log(topic, end + direction * 2**40)
+
+
 def test_a_damaged_line_stays_a_loss_after_the_file_is_rewritten(tmp_path: Path) -> None:
     (tmp_path / "list").write_bytes(MEMBER + b'["member", "12')
     for _ in range(2):
