@@ -12,7 +12,7 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from conftest import PATIENCE, eventually
+from conftest import PATIENCE, eventually, run_program
 from test_cli_contacts import MEMBER, NOW, key, members, visit
 from test_cli_keeper import get, keep
 from test_cli_scripts import PATIENT, Shell, ended
@@ -20,7 +20,7 @@ from test_cli_scripts import PATIENT, Shell, ended
 import dtt
 from dtt.cli._keeper._contacts import expected, file, recorder, saving, stored
 from dtt.cli._keeper._contacts.live import Span
-from dtt.cli._keeper._contacts.table import Table
+from dtt.cli._keeper._contacts.table import Contact, Table
 
 ONE_WAY = "a holder would be a further member"
 
@@ -317,6 +317,35 @@ def test_a_full_list_costs_under_100_mb_a_day_and_survives_a_crash(tmp_path: Pat
     assert path.stat().st_size < written < 100e6 / 24
     after_crash, damaged = file.decode(path.read_bytes())
     contacts = after_crash.contacts(NOW)
-    assert (contacts.keys(), damaged) == (table.contacts(NOW).keys(), 0)
+    # Only the differences are compared, since pytest needs minutes to describe two unequal lists of this length.
+    live = table.contacts(NOW)
+    assert (contacts.keys() ^ live.keys(), damaged) == (set(), 0)
     assert min(contacts[key(number)].last_seen for number in range(devices)) >= NOW + 3600 - lag
-    assert lag or contacts == table.contacts(NOW)
+    assert lag or not [member for member in live if contacts[member] != live[member]]
+
+
+PRINT_MEMBERS = """
+import pathlib, sys
+from dtt.cli._keeper._contacts import file
+table, _ = file.decode(pathlib.Path(sys.argv[1]).read_bytes())
+print(*table.contacts(int(sys.argv[2])))
+"""
+
+
+def test_every_process_drops_the_same_members_from_a_full_list(tmp_path: Path) -> None:
+    jobs = {key(number): Contact(NOW, NOW) for number in range(10_001)}
+    earlier_job = {key(20_000): Contact(NOW - 60, NOW - 60)}
+    absent_device = {key(20_001): Contact(NOW - 600, NOW - 600, has_returned=True)}
+    contacts = jobs | earlier_job | absent_device
+    lines = [file.encode(Table({member: contact}, {}), NOW) for member, contact in contacts.items()]
+
+    dropped = []
+    for seed in 1, 2, 3:
+        random.Random(seed).shuffle(lines)
+        (tmp_path / "list").write_bytes(b"".join(lines))
+        done = run_program(PRINT_MEMBERS, str(tmp_path / "list"), str(NOW), PYTHONHASHSEED=str(seed))
+        assert done.returncode == 0, done.stderr
+        dropped.append(contacts.keys() - set(done.stdout.split()))
+
+    assert dropped[0] == dropped[1] == dropped[2]
+    assert (len(dropped[0]), dropped[0] - jobs.keys()) == (3, earlier_job.keys())

@@ -181,9 +181,11 @@ class Table:
         if excess <= 0:
             return
 
-        def priority(member: str) -> tuple[bool, bool, int]:
+        # Many members share a second. The id decides between them, since a set's order differs in each process, and a
+        # keeper that restarts after a crash must drop the same members from its file as it had dropped from its table.
+        def priority(member: str) -> tuple[bool, bool, int, str]:
             contact = self._contacts[member]
-            return member in self._listed, not contact.came_once(), contact.last_seen
+            return member in self._listed, not contact.came_once(), contact.last_seen, member
 
         for member in sorted(self._contacts.keys() - self._connected, key=priority)[:excess]:
             del self._contacts[member]
