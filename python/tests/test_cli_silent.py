@@ -247,7 +247,7 @@ def test_a_restored_keeper_lists_the_authors_of_its_log(
         assert [row.id for row in contacts.members("ticket", NOW).rows] == [str(shell.ids[-1])]
 
 
-@pytest.mark.parametrize("case", ["a crash", "an older backup", "a file of 0.1.10"])
+@pytest.mark.parametrize("case", ["a crash", "an older backup", "a file of 0.1.10", "an empty file"])
 def test_only_authors_after_the_saved_cursor_are_added(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: str
 ) -> None:
@@ -261,7 +261,8 @@ def test_only_authors_after_the_saved_cursor_are_added(
     path = tmp_path / "members" / str(topic.id)[:16]
     path.parent.mkdir()
     cursor = {"a crash": cursors[0], "an older backup": cursors[1] + 2**30}.get(case)
-    path.write_bytes(file.encode(Table({}, {NOW // 3600: 2}, cursor), NOW))
+    counts = {} if case == "an empty file" else {NOW // 3600: 2}
+    path.write_bytes(file.encode(Table({}, counts, cursor), NOW))
     monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
     with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
         found = contacts.members("ticket", NOW)
@@ -272,10 +273,26 @@ def test_only_authors_after_the_saved_cursor_are_added(
 @pytest.mark.parametrize("cursor", [0, 2**63 - 1, 2**63, -1])
 def test_the_cursor_is_saved_in_a_kind_of_line_that_0_1_10_knows(cursor: int) -> None:
     content = file.encode(Table({}, {}, cursor), NOW)
-    assert [json.loads(line)[:3] for line in content.splitlines()] == [["stored", NOW // 3600, 0]]
+    assert [json.loads(line)[:3] for line in content.splitlines()] == [["stored", 0, 0]]
 
     table, damaged = file.decode(content)
     assert (table.cursor, damaged) == (cursor if 0 <= cursor < 2**63 else None, 0)
+
+
+def test_an_idle_keeper_does_not_write_its_list(tmp_path: Path) -> None:
+    table = Table({}, {}, cursor=7)
+    visit(table, 1, NOW, NOW)
+    table.count_stored(1, NOW)
+
+    hour = 0
+    clock = mock.Mock(monotonic=lambda: 3600 * hour, time=lambda: NOW + 3600 * hour)
+    with mock.patch.object(saving, "time", clock):
+        saver = saving.Saver(tmp_path / "list", table, has_run_before=False)
+        first = (tmp_path / "list").stat()
+        for hour in range(1, 24):
+            saver.save_if_due()
+            present = (tmp_path / "list").stat()
+            assert (present.st_ino, present.st_mtime_ns) == (first.st_ino, first.st_mtime_ns), hour
 
 
 @pytest.mark.parametrize("direction", [1, -1])
@@ -348,4 +365,4 @@ def test_every_process_drops_the_same_members_from_a_full_list(tmp_path: Path) -
         dropped.append(contacts.keys() - set(done.stdout.split()))
 
     assert dropped[0] == dropped[1] == dropped[2]
-    assert (len(dropped[0]), dropped[0] - jobs.keys()) == (3, earlier_job.keys())
+    assert (len(dropped[0]), dropped[0] - jobs.keys()) == (3, set(earlier_job))

@@ -19,17 +19,16 @@ _END_OF_TIMES = 32_503_680_000
 def encode(table: Table, now: int) -> bytes:
     # Another thread may move the cursor, and the file must have all members up to the cursor that it names.
     cursor = table.cursor
-    stored = table.stored_by_hour(now)
-    lines: list[list[object]] = [["stored", hour, count] for hour, count in stored.items() if count]
+    lines: list[list[object]] = [["stored", hour, count] for hour, count in table.stored_by_hour(now).items() if count]
     for member, contact in table.contacts(now).items():
         times = [contact.first_seen, contact.last_seen, contact.last_message]
         visits = [contact.session, contact.has_connected, contact.has_returned]
         lines.append(["member", member, *times, *visits, contact.nick])
 
-    # 0.1.10 skips a further field, but would report another kind of line as damage.
+    # 0.1.10 skips a further field, but would report another kind of line as damage. With the present hour in this line,
+    # an idle keeper's file would change every hour.
     if cursor is not None:
-        hour = max(stored)
-        lines.append(["stored", hour, stored[hour], cursor])
+        lines.append(["stored", 0, 0, cursor])
     return "".join(f"{json.dumps(line)}\n" for line in lines).encode()
 
 

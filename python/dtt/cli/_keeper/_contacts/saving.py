@@ -115,7 +115,8 @@ class Saver:
 
         self._saved_members = earlier.contacts(int(time.time()))
         self._table.add_earlier(earlier)
-        self.loaded_cursor = earlier.cursor if content and not damaged else UNKNOWN_CURSOR
+        is_intact = content is not None and not damaged
+        self.loaded_cursor = earlier.cursor if is_intact else UNKNOWN_CURSOR
         # Lines cannot be appended to a file that an editor has saved in another encoding.
         is_plain = content is not None and content.isascii()
         self._saved = content if is_plain and not damaged else None
