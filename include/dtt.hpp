@@ -150,12 +150,9 @@ inline void wait_for_ended_callbacks() noexcept {
 }
 
 // A join or a sync can be the last holder of callbacks, since the program may destroy their topic during the call.
-// An event loop must not be held up, so inside pending_call::attempt, the wait is left to that object's destructor.
-inline thread_local bool is_in_attempt = false;
+// An event loop must not be held up, so inside pending_call::attempt, the library leaves the wait to that object's destructor.
 struct waits_at_return {
-    ~waits_at_return() {
-        if (!is_in_attempt) wait_for_ended_callbacks();
-    }
+    ~waits_at_return() { wait_for_ended_callbacks(); }
 };
 
 // Frees a handle, and waits for the callbacks that end with it.
@@ -339,16 +336,10 @@ public:
 
 private:
     struct entered {
-        explicit entered(dtt_call_t *call) {
-            detail::call(dtt_call_enter, call);
-            detail::is_in_attempt = true;
-        }
+        explicit entered(dtt_call_t *call) { detail::call(dtt_call_enter, call); }
         entered(const entered &) = delete;
         entered &operator=(const entered &) = delete;
-        ~entered() {
-            detail::is_in_attempt = false;
-            dtt_call_enter(nullptr, nullptr);
-        }
+        ~entered() { dtt_call_enter(nullptr, nullptr); }
     };
     detail::waiting_handle<dtt_call_t, dtt_call_free> handle_;
 };

@@ -14,6 +14,7 @@ use dtt_core::sync::Unpoisoned;
 
 use crate::{
     bell::Bell,
+    ending::{self, DeferredWait, Deferring, Registration, ReleaseNotice},
     error::{Error, Result},
     foreign::Foreign,
     runtime,
@@ -30,6 +31,25 @@ pub struct Call {
     readiness: Arc<Readiness>,
     pending: Mutex<Option<Pending>>,
     waker: Mutex<Option<Arc<Foreign<Waker>>>>,
+    tasks: Tasks,
+    deferred: DeferredWait,
+}
+
+/// Lets the thread that drops a call wait for its canceled task, like for a callback.
+///
+/// Until the runtime has dropped that task, the task keeps its topics open. A sync that began meanwhile would find those topics, and
+/// would keep them open without holding their rotations.
+struct Tasks {
+    /// Each task has a reference.
+    notice: Arc<ReleaseNotice>,
+    _registration: Registration,
+}
+
+impl Default for Tasks {
+    fn default() -> Self {
+        let (notice, registration) = ending::register();
+        Self { notice: Arc::new(notice), _registration: registration }
+    }
 }
 
 /// The waker of a call's futures. A task may wake after its result was taken, and that must not reach the event loop.
@@ -103,6 +123,18 @@ pub fn use_topic_while_pending<U: Send + 'static>(use_topic: impl FnOnce() -> U)
     }
 }
 
+/// For a function that can be the last holder of callbacks. If this thread has entered a call, it must not be held up. So the callbacks
+/// that end while the result lives are left to the thread that drops that call.
+pub fn defer_waits() -> Option<Deferring> {
+    entered().map(|call| call.deferred.begin())
+}
+
+/// For a task that this thread's call starts.
+fn task_guard() -> runtime::Guard {
+    let call = entered()?;
+    Some(call.tasks.notice.clone())
+}
+
 fn entered() -> Option<Arc<Call>> {
     ENTERED.try_with(|entered| entered.borrow().upgrade()).ok().flatten()
 }
@@ -135,7 +167,7 @@ pub fn spawn<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     make: impl FnOnce() -> F,
 ) -> Result<Poll<T>> {
     // Tasks with the same result have the same type, so the future's type tells the functions apart.
-    match wait((TypeId::of::<F>(), arguments), || runtime::call(make()))? {
+    match wait((TypeId::of::<F>(), arguments), || runtime::call_with_guard(make(), task_guard()))? {
         Poll::Ready(joined) => runtime::result(joined).map(Poll::Ready),
         Poll::Pending => Ok(Poll::Pending),
     }
@@ -156,7 +188,7 @@ pub fn try_now<T: Send + 'static, F: Future<Output = T> + Send + Unpin + 'static
         Box::pin(async move {
             match first {
                 Poll::Ready(result) => Ok(result),
-                Poll::Pending => runtime::result(runtime::call(future)?.await),
+                Poll::Pending => runtime::result(runtime::call_with_guard(future, task_guard())?.await),
             }
         })
     };
@@ -254,7 +286,10 @@ impl Call {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::{Sender, channel};
+    use std::{
+        sync::mpsc::{Receiver, Sender, channel},
+        time::{Duration, Instant},
+    };
 
     use tokio::sync::oneshot;
 
@@ -276,6 +311,36 @@ mod tests {
         assert!(!is_raised(descriptor));
         late.wake();
         assert!(!is_raised(descriptor));
+    }
+
+    #[test]
+    fn the_thread_that_drops_a_call_waits_for_its_task() {
+        struct SlowDrop(Receiver<()>);
+        impl Drop for SlowDrop {
+            fn drop(&mut self) {
+                let _ = self.0.recv();
+            }
+        }
+
+        for is_released in [false, true] {
+            let (release, released) = channel();
+            let slow = SlowDrop(released);
+            let call = Arc::new(Call::default());
+            enter(Some(&call));
+            let found = run((), move || async move {
+                let _slow = slow;
+                std::future::pending::<()>().await
+            });
+            assert_eq!(found, Ok(Poll::Pending));
+            drop(call);
+
+            if is_released {
+                release.send(()).unwrap();
+                assert_eq!(ending::wait_for_ended(Instant::now() + Duration::from_secs(600)), Ok(()));
+            } else {
+                assert_eq!(ending::wait_for_ended(Instant::now()), Err(Error::ListenerRuns));
+            }
+        }
     }
 
     #[test]

@@ -22,13 +22,14 @@ use crate::{
 
 type SharedCallback = Arc<dyn Callback + Send + Sync>;
 
-/// Callbacks that have ended, each with the number of the thread that has ended it. A thread-local list would be gone before the
-/// destructors of global objects run.
+/// Callbacks that have ended, each with the number of its waiter: the thread that has ended it, or a [`DeferredWait`]. A thread-local list
+/// would be gone before the destructors of global objects run.
 static ENDED: Mutex<Vec<(u64, SharedCallback)>> = Mutex::new(Vec::new());
-static NEXT_THREAD: AtomicU64 = AtomicU64::new(0);
+static NEXT_WAITER: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    static THREAD: u64 = NEXT_THREAD.fetch_add(1, Ordering::Relaxed);
+    static THREAD: u64 = NEXT_WAITER.fetch_add(1, Ordering::Relaxed);
+    static DEFERRED_TO: Cell<Option<u64>> = const { Cell::new(None) };
     static IN_DESTRUCTOR: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -48,7 +49,7 @@ pub fn wait_for_ended(deadline: Instant) -> Result {
     }
 
     let this_thread = THREAD.with(|number| *number);
-    let ended: Vec<_> = ENDED.lock().unpoisoned().extract_if(.., |(thread, _)| *thread == this_thread).collect();
+    let ended: Vec<_> = ENDED.lock().unpoisoned().extract_if(.., |(waiter, _)| *waiter == this_thread).collect();
     let callbacks: Vec<_> = ended.iter().map(|(_, callback)| &**callback as &dyn Callback).collect();
     for callback in &callbacks {
         callback.stop();
@@ -57,6 +58,50 @@ pub fn wait_for_ended(deadline: Instant) -> Result {
     wait_for(&callbacks, deadline).inspect_err(|_| {
         tracing::warn!(target: "dtt::callback", "a callback is still in use, although its handles are freed");
     })
+}
+
+/// Who has to wait for a callback that this thread ends now.
+fn present_waiter() -> u64 {
+    DEFERRED_TO.get().unwrap_or_else(|| THREAD.with(|number| *number))
+}
+
+/// Collects the callbacks that end on a thread which must not wait. The thread that drops it counts as having ended them.
+#[derive(Debug)]
+pub(crate) struct DeferredWait(u64);
+
+impl Default for DeferredWait {
+    fn default() -> Self {
+        Self(NEXT_WAITER.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+impl DeferredWait {
+    /// Collects the callbacks that this thread ends until the result is dropped.
+    pub(crate) fn begin(&self) -> Deferring {
+        Deferring { earlier: DEFERRED_TO.replace(Some(self.0)) }
+    }
+}
+
+impl Drop for DeferredWait {
+    fn drop(&mut self) {
+        for (waiter, _) in ENDED.lock().unpoisoned().iter_mut() {
+            if *waiter == self.0 {
+                *waiter = present_waiter();
+            }
+        }
+    }
+}
+
+/// While it lives, this thread does not have to wait for the callbacks that it ends.
+#[derive(Debug)]
+pub struct Deferring {
+    earlier: Option<u64>,
+}
+
+impl Drop for Deferring {
+    fn drop(&mut self) {
+        DEFERRED_TO.set(self.earlier);
+    }
 }
 
 /// The program's use of a callback. Dropping it ends that use.
@@ -73,7 +118,7 @@ impl Drop for Registration {
         let mut ended = ENDED.lock().unpoisoned();
         // A C program may never wait.
         ended.retain(|(_, callback)| !is_released(callback));
-        ended.push((THREAD.with(|number| *number), self.0.clone()));
+        ended.push((present_waiter(), self.0.clone()));
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     marker::PhantomData,
     panic::resume_unwind,
     pin::Pin,
-    sync::{Mutex, OnceLock, PoisonError, mpsc},
+    sync::{Arc, Mutex, OnceLock, PoisonError, mpsc},
     task::{Context, Poll, ready},
     thread,
     time::Duration,
@@ -141,8 +141,19 @@ pub fn result<T>(joined: std::result::Result<T, JoinError>) -> Result<T> {
 
 /// Starts a call on the runtime's threads. The call is cancelled when the task is dropped.
 pub fn call<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> Result<Task<T>> {
+    call_with_guard(future, None)
+}
+
+/// Something whose drop tells that a task's future and its result are gone.
+pub(crate) type Guard = Option<Arc<dyn Send + Sync>>;
+
+/// Like [`call`]. The task drops `guard` after the future and its result, also if the call is canceled.
+pub(crate) fn call_with_guard<T: Send + 'static>(
+    future: impl Future<Output = T> + Send + 'static,
+    guard: Guard,
+) -> Result<Task<T>> {
     // The box also keeps the future off the caller's stack.
-    let future = Box::pin(async move { Box::new(future.await) as Box<dyn Any + Send> });
+    let future = Box::pin(async move { Box::new((future.await, guard)) as Box<dyn Any + Send> });
     Ok(Task { task: spawn(future)?, result: PhantomData })
 }
 
@@ -158,7 +169,7 @@ impl<T: 'static> Future for Task<T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let joined = ready!(Pin::new(&mut self.task).poll(cx));
-        Poll::Ready(joined.map(|result| *result.downcast().expect("`call` has made the box")))
+        Poll::Ready(joined.map(|result| result.downcast::<(T, Guard)>().expect("`call` has made the box").0))
     }
 }
 

@@ -10,7 +10,11 @@ use std::{
 use dtt_core::{
     Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, SyncReport, Topic, TopicId, parse, wire::v2,
 };
-use dtt_embed::{Listeners, call::use_topic_while_pending, exit};
+use dtt_embed::{
+    Listeners,
+    call::{defer_waits, use_topic_while_pending},
+    exit,
+};
 use zeroize::Zeroizing;
 
 use super::{
@@ -173,6 +177,7 @@ impl dtt_node_t {
         &self,
         sync: impl FnOnce(Node) -> F + Send + 'static,
     ) -> Outcome<SyncReport> {
+        let _deferring = defer_waits();
         let rotations = self.listeners.use_rotations();
         let found = self.run((), sync);
         if found.as_ref().is_err_and(|fault| fault.status == dtt_status_t::DTT_EMPTY) {
@@ -199,6 +204,7 @@ impl dtt_node_t {
         out: *mut *mut dtt_topic_t,
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
     ) -> Outcome {
+        let _deferring = defer_waits();
         let out = Out::new(out, "out")?;
         let Settings { engine, mut joining, handler, rotation } = match handle::borrow_optional(options, "options")? {
             Some(options) => options.options().clone(),

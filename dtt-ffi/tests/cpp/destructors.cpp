@@ -296,7 +296,7 @@ void a_handler_ends_with_a_failed_join_on_another_thread(const members &net) {
 }
 
 // The handler can return only after the attempts have ended.
-void a_failed_attempt_does_not_wait_for_a_handler(const members &net) {
+void a_failed_attempt_leaves_the_wait_to_its_destructor(const members &net) {
     probe handler;
     std::promise<void> may_return;
     auto topic = net.join();
@@ -310,19 +310,29 @@ void a_failed_attempt_does_not_wait_for_a_handler(const members &net) {
     handler.wait_for_call();
 
     // The topic is open without a rotation, so this join fails.
-    dtt::join_options options;
-    options.rotate([](const auto &...) { return dtt::id{}; });
-    {
-        dtt::pending_call call;
+    const auto rotation = [](const auto &...) { return dtt::id{}; };
+    const auto join = [&] { return net.service.join(ticket, dtt::join_options().rotate(rotation)); };
+    std::optional<dtt::pending_call> call(std::in_place);
+    const auto is_pending = [&] {
         try {
-            while (!call.attempt([&] { return net.service.join(ticket, options); })) topic.reset();
-            check(false, "the join fails");
-        } catch (const dtt::error &) {
-            may_return.set_value();
+            check(!call->attempt(join), "the join does not succeed");
+            return true;
+        } catch (const dtt::error &failed) {
+            check(failed.status() == DTT_INVALID_ARGUMENT, "the join fails because of its rotation");
+            return false;
         }
-        topic.reset();
-    }
-    check(handler.is_destroyed, "the handler is destroyed with the failed call");
+    };
+
+    // A join may fail at its first attempt, but only a pending one can become the handler's last holder.
+    while (!is_pending()) std::this_thread::sleep_for(1ms);
+    topic.reset();
+    while (is_pending()) std::this_thread::sleep_for(1ms);
+
+    // The destructor of an unrelated topic must not wait for the handler either.
+    net.join().reset();
+    may_return.set_value();
+    std::thread([&] { call.reset(); }).join();
+    check(handler.is_destroyed, "the handler is destroyed with the failed call, on whichever thread");
     asked.wait();
 }
 
@@ -504,7 +514,7 @@ int main() {
     a_handler_ends_with_a_join_that_is_given_up(net, dtt::ticket::create());
     a_handler_ends_with_a_join_that_is_given_up(net, "name", "secret");
     a_handler_ends_with_a_failed_join_on_another_thread(net);
-    a_failed_attempt_does_not_wait_for_a_handler(net);
+    a_failed_attempt_leaves_the_wait_to_its_destructor(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
