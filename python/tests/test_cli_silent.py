@@ -266,8 +266,11 @@ def test_only_authors_after_the_saved_cursor_are_added(
     monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
     with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
         found = contacts.members("ticket", NOW)
+        saved_at_start, _ = file.decode(path.read_bytes())
     added = [str(shell.ids[-1])] if case == "a crash" else []
     assert ([row.id for row in found.rows], found.problem) == (added, None)
+    # A crash right after this start must find the cursor.
+    assert saved_at_start.cursor == cursors[1]
 
 
 @pytest.mark.parametrize("cursor", [0, 2**63 - 1, 2**63, -1])

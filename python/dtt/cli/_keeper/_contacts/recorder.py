@@ -51,7 +51,8 @@ class Recorder:
             # The health check reports a closed topic and a failing log.
             with contextlib.suppress(dtt.DttError, OSError):
                 self._add_forgotten(saved_members | {str(own_id)}, saved_cursor)
-        if saved_cursor not in (None, self.table.cursor):
+        # After a crash, the next start can add the authors of this run only if the file has a cursor.
+        if self._saver.is_loaded and saved_cursor != self.table.cursor:
             self._saver.save()
 
     def members(self, ticket_name: str, now: int) -> Members:
