@@ -149,10 +149,19 @@ inline void wait_for_ended_callbacks() noexcept {
     dtt_callbacks_wait(limit_ms, nullptr);
 }
 
+// GCC would otherwise export the variable as a unique symbol, which keeps a plugin loaded.
+#ifdef __ELF__
+[[gnu::visibility("hidden")]]
+#endif
+inline thread_local bool is_in_attempt = false;
+
 // A join or a sync can be the last holder of callbacks, since the program may destroy their topic during the call.
-// An event loop must not be held up, so inside pending_call::attempt, the library leaves the wait to that object's destructor.
+// Inside pending_call::attempt, the library leaves these callbacks to that object's destructor. A wait could then only hold up the event
+// loop for other callbacks, which this thread has ended through dtt.h.
 struct waits_at_return {
-    ~waits_at_return() { wait_for_ended_callbacks(); }
+    ~waits_at_return() {
+        if (!is_in_attempt) wait_for_ended_callbacks();
+    }
 };
 
 // Frees a handle, and waits for the callbacks that end with it.
@@ -336,10 +345,16 @@ public:
 
 private:
     struct entered {
-        explicit entered(dtt_call_t *call) { detail::call(dtt_call_enter, call); }
+        explicit entered(dtt_call_t *call) {
+            detail::call(dtt_call_enter, call);
+            detail::is_in_attempt = true;
+        }
         entered(const entered &) = delete;
         entered &operator=(const entered &) = delete;
-        ~entered() { dtt_call_enter(nullptr, nullptr); }
+        ~entered() {
+            detail::is_in_attempt = false;
+            dtt_call_enter(nullptr, nullptr);
+        }
     };
     detail::waiting_handle<dtt_call_t, dtt_call_free> handle_;
 };

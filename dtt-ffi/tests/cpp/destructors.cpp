@@ -336,6 +336,33 @@ void a_failed_attempt_leaves_the_wait_to_its_destructor(const members &net) {
     asked.wait();
 }
 
+// The handler can return only after the attempt.
+void an_attempt_does_not_wait_for_a_topic_that_c_has_freed(const members &net) {
+    probe handler;
+    std::promise<void> may_return;
+    auto topic = net.join();
+    const dtt::ticket ticket = topic->ticket(true);
+    topic->on_request([callback = handler.callback(), allowed = may_return.get_future().share()](const dtt::request &) {
+        const dtt::id answer = callback();
+        allowed.wait();
+        return answer;
+    });
+    auto asked = net.ask(ticket);
+    handler.wait_for_call();
+
+    dtt_topic_t *last_handle = nullptr;
+    check(dtt_node_join_ticket(net.service.get(), ticket.text().c_str(), nullptr, &last_handle, nullptr) == DTT_OK, "C joins the topic");
+    topic.reset();
+    dtt_topic_free(last_handle);
+
+    dtt::pending_call call;
+    call.attempt([&] { return net.service.sync(1s); });
+    may_return.set_value();
+    check(dtt_callbacks_wait(DTT_FOREVER, nullptr) == DTT_OK, "C waits for the handler");
+    check(handler.is_destroyed, "the attempt has left the handler to that wait");
+    asked.wait();
+}
+
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
     probe rotation;
     {
@@ -515,6 +542,7 @@ int main() {
     a_handler_ends_with_a_join_that_is_given_up(net, "name", "secret");
     a_handler_ends_with_a_failed_join_on_another_thread(net);
     a_failed_attempt_leaves_the_wait_to_its_destructor(net);
+    an_attempt_does_not_wait_for_a_topic_that_c_has_freed(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
