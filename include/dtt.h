@@ -1956,8 +1956,8 @@ dtt_status_t dtt_call_set_callback(dtt_call_t *call,
 // fine. Any thread.
 void dtt_call_free(dtt_call_t *call);
 
-// Waits until the callbacks that this thread has ended, and their destructors, have returned. The destructors of dtt.hpp call this
-// function. In C, call it before you free what such a callback uses, or unload its code.
+// Waits until the callbacks that this thread has ended, and their destructors, have returned. Call this function before you free
+// what such a callback uses, or unload its code.
 //
 // A thread ends:
 // - a topic's request handlers and its rotation, by freeing the last handle, queue or watch that keeps the topic open. Options of a join
@@ -1971,6 +1971,17 @@ void dtt_call_free(dtt_call_t *call);
 // `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT (a callback is still in use, and later calls do not wait for it).
 dtt_status_t dtt_callbacks_wait(uint64_t timeout_ms,
                                 dtt_error_t **error);
+
+// Returns a mark for dtt_callbacks_wait_since. A mark has a meaning only on the thread that took it, and needs no freeing. Any thread.
+uint64_t dtt_callbacks_mark(void);
+
+// Like dtt_callbacks_wait, but only for the callbacks that this thread has ended since dtt_callbacks_mark returned `mark`. Earlier ones are
+// left to a later dtt_callbacks_wait. The destructors of dtt.hpp use this function, so that each waits only for its own callbacks.
+//
+// Any thread. DTT_OK, DTT_TIMEOUT.
+dtt_status_t dtt_callbacks_wait_since(uint64_t mark,
+                                      uint64_t timeout_ms,
+                                      dtt_error_t **error);
 
 // Writes the id of the topic with this name to `id`: DTT_ID_LEN bytes. The name may have any bytes, or none. Any
 // thread. DTT_OK, DTT_NULL.

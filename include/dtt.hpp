@@ -143,25 +143,24 @@ struct freer {
 template <class T, auto Free>
 using handle = std::unique_ptr<T, freer<Free>>;
 
-// The wait has a limit, since the caller may hold a lock that a running callback needs.
-inline void wait_for_ended_callbacks() noexcept {
-    constexpr std::uint64_t limit_ms = 10000;
-    dtt_callbacks_wait(limit_ms, nullptr);
-}
-
-// GCC would otherwise export the variable as a unique symbol, which keeps a plugin loaded.
-#ifdef __ELF__
-[[gnu::visibility("hidden")]]
-#endif
-inline thread_local bool is_in_attempt = false;
-
-// A join or a sync can be the last holder of callbacks, since the program may destroy their topic during the call.
-// Inside pending_call::attempt, the library leaves these callbacks to that object's destructor. A wait could then only hold up the event
-// loop for other callbacks, which this thread has ended through dtt.h.
-struct waits_at_return {
+// Its destructor waits for the callbacks that this thread has ended during its lifetime. The program may have ended others through
+// dtt.h, and those must not hold up this thread.
+//
+// A join or a sync needs that too: it can be the last holder of callbacks, since the program may destroy their topic during the call.
+// Inside pending_call::attempt, the library leaves these callbacks to that object's destructor.
+class waits_at_return {
+public:
+    waits_at_return() noexcept : mark_(dtt_callbacks_mark()) {}
+    waits_at_return(const waits_at_return &) = delete;
+    waits_at_return &operator=(const waits_at_return &) = delete;
     ~waits_at_return() {
-        if (!is_in_attempt) wait_for_ended_callbacks();
+        // The wait has a limit, since the caller may hold a lock that a running callback needs.
+        constexpr std::uint64_t limit_ms = 10000;
+        dtt_callbacks_wait_since(mark_, limit_ms, nullptr);
     }
+
+private:
+    std::uint64_t mark_;
 };
 
 // Frees a handle, and waits for the callbacks that end with it.
@@ -169,8 +168,8 @@ template <auto Free>
 struct waiting_freer {
     template <class T>
     void operator()(T *handle) const noexcept {
+        const waits_at_return waiting;
         Free(handle);
-        wait_for_ended_callbacks();
     }
 };
 template <class T, auto Free>
@@ -181,10 +180,10 @@ using waiting_handle = std::unique_ptr<T, waiting_freer<Free>>;
 struct events_freer {
     bool is_calling = false;
     void operator()(dtt_events_t *queue) const noexcept {
+        const waits_at_return waiting;
         while (is_calling && dtt_events_close(queue, nullptr) == DTT_TIMEOUT) {
         }
         dtt_events_free(queue);
-        wait_for_ended_callbacks();
     }
 };
 
@@ -345,16 +344,10 @@ public:
 
 private:
     struct entered {
-        explicit entered(dtt_call_t *call) {
-            detail::call(dtt_call_enter, call);
-            detail::is_in_attempt = true;
-        }
+        explicit entered(dtt_call_t *call) { detail::call(dtt_call_enter, call); }
         entered(const entered &) = delete;
         entered &operator=(const entered &) = delete;
-        ~entered() {
-            detail::is_in_attempt = false;
-            dtt_call_enter(nullptr, nullptr);
-        }
+        ~entered() { dtt_call_enter(nullptr, nullptr); }
     };
     detail::waiting_handle<dtt_call_t, dtt_call_free> handle_;
 };
@@ -1021,6 +1014,8 @@ public:
         return *this;
     }
     join_options &rotate(rotation derive) {
+        // These options can be the last holder of the rotation that this one replaces.
+        const detail::waits_at_return waiting;
         auto owned = std::make_unique<rotation>(std::move(derive));
         detail::call(
             dtt_join_options_set_rotation, handle_.get(),
@@ -1123,8 +1118,8 @@ public:
         handle_.get_deleter().is_calling = true;
     }
     void close() {
+        const detail::waits_at_return waiting;
         detail::call(dtt_events_close, handle_.get());
-        detail::wait_for_ended_callbacks();
     }
     dtt_events_t *get() const noexcept { return handle_.get(); }
 
@@ -1180,8 +1175,8 @@ public:
     // The next value, or none if the time is over. Throws CLOSED at the end of the watch.
     std::optional<value> recv(duration limit) { return take(limit, DTT_TIMEOUT); }
     void close() {
+        const detail::waits_at_return waiting;
         detail::call(dtt_watch_close, handle_.get());
-        detail::wait_for_ended_callbacks();
     }
     dtt_watch_t *get() const noexcept { return handle_.get(); }
 
@@ -1729,10 +1724,10 @@ private:
 // function must not throw. set_log waits up to 10 s until the earlier function has returned and is destroyed.
 using log_function = std::function<void(dtt_log_level_t level, std::string_view target, std::string_view message)>;
 inline void set_log(dtt_log_level_t level, log_function function) {
+    const detail::waits_at_return waiting;
     if (!function) {
         detail::call(dtt_log_set_callback, static_cast<std::int32_t>(DTT_LOG_OFF), dtt_log_callback_t{},
                      static_cast<void *>(nullptr), dtt_destructor_t{});
-        detail::wait_for_ended_callbacks();
         return;
     }
     auto owned = std::make_unique<log_function>(std::move(function));
@@ -1743,7 +1738,6 @@ inline void set_log(dtt_log_level_t level, log_function function) {
         },
         static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<log_function *>(userdata); });
     owned.release();
-    detail::wait_for_ended_callbacks();
 }
 
 } // namespace dtt

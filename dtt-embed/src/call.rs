@@ -294,6 +294,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+    use crate::ending::Mark;
 
     #[cfg(unix)]
     #[test]
@@ -336,9 +337,9 @@ mod tests {
 
             if is_released {
                 release.send(()).unwrap();
-                assert_eq!(ending::wait_for_ended(Instant::now() + Duration::from_secs(600)), Ok(()));
+                assert_eq!(ending::wait_for_ended(Mark::FIRST, Instant::now() + Duration::from_secs(600)), Ok(()));
             } else {
-                assert_eq!(ending::wait_for_ended(Instant::now()), Err(Error::ListenerRuns));
+                assert_eq!(ending::wait_for_ended(Mark::FIRST, Instant::now()), Err(Error::ListenerRuns));
             }
         }
     }

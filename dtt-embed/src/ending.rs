@@ -22,15 +22,38 @@ use crate::{
 
 type SharedCallback = Arc<dyn Callback + Send + Sync>;
 
-/// Callbacks that have ended, each with the number of its waiter: the thread that has ended it, or a [`DeferredWait`]. A thread-local list
-/// would be gone before the destructors of global objects run.
-static ENDED: Mutex<Vec<(u64, SharedCallback)>> = Mutex::new(Vec::new());
+/// A callback that has ended.
+struct Ended {
+    callback: SharedCallback,
+    /// The number of the thread that has ended the callback, or of a [`DeferredWait`].
+    waiter: u64,
+    /// When that waiter got the callback.
+    at: Mark,
+}
+
+/// A thread-local list would be gone before the destructors of global objects run.
+static ENDED: Mutex<Vec<Ended>> = Mutex::new(Vec::new());
 static NEXT_WAITER: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static THREAD: u64 = NEXT_WAITER.fetch_add(1, Ordering::Relaxed);
     static DEFERRED_TO: Cell<Option<u64>> = const { Cell::new(None) };
     static IN_DESTRUCTOR: Cell<bool> = const { Cell::new(false) };
+    static NEXT_MARK: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Orders the events of one thread. A clock could give two events the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Mark(pub u64);
+
+impl Mark {
+    /// No event of a thread comes earlier.
+    pub const FIRST: Self = Self(0);
+
+    /// Comes after all events of this thread so far, and before all later ones.
+    pub fn now() -> Self {
+        Self(NEXT_MARK.replace(NEXT_MARK.get() + 1))
+    }
 }
 
 /// Runs the destructor of a callback. It may free handles too, and must not wait for itself then.
@@ -40,17 +63,19 @@ pub fn run_destructor(destructor: impl FnOnce()) {
     IN_DESTRUCTOR.set(was_in_destructor);
 }
 
-/// Waits until the callbacks that this thread has ended are released. Handlers among them get no further request. It does not wait inside
-/// a callback or its destructor, or once the process exits. After a timeout, no later call waits for the same callbacks again.
-pub fn wait_for_ended(deadline: Instant) -> Result {
+/// Waits until the callbacks that this thread has ended since a mark are released. Handlers among them get no further request. It does
+/// not wait inside a callback or its destructor, or once the process exits. After a timeout, no later call waits for the same callbacks
+/// again.
+pub fn wait_for_ended(since: Mark, deadline: Instant) -> Result {
     // If freeing a handle has run this destructor, the wait that follows finds these callbacks too.
     if IN_DESTRUCTOR.get() {
         return Ok(());
     }
 
     let this_thread = THREAD.with(|number| *number);
-    let ended: Vec<_> = ENDED.lock().unpoisoned().extract_if(.., |(waiter, _)| *waiter == this_thread).collect();
-    let callbacks: Vec<_> = ended.iter().map(|(_, callback)| &**callback as &dyn Callback).collect();
+    let is_awaited = |ended: &mut Ended| ended.waiter == this_thread && ended.at >= since;
+    let awaited: Vec<_> = ENDED.lock().unpoisoned().extract_if(.., is_awaited).collect();
+    let callbacks: Vec<_> = awaited.iter().map(|ended| &*ended.callback as &dyn Callback).collect();
     for callback in &callbacks {
         callback.stop();
     }
@@ -84,9 +109,10 @@ impl DeferredWait {
 
 impl Drop for DeferredWait {
     fn drop(&mut self) {
-        for (waiter, _) in ENDED.lock().unpoisoned().iter_mut() {
-            if *waiter == self.0 {
-                *waiter = present_waiter();
+        for ended in ENDED.lock().unpoisoned().iter_mut() {
+            if ended.waiter == self.0 {
+                ended.waiter = present_waiter();
+                ended.at = Mark::now();
             }
         }
     }
@@ -113,12 +139,24 @@ impl fmt::Debug for Registration {
     }
 }
 
-impl Drop for Registration {
-    fn drop(&mut self) {
+impl Registration {
+    /// Whether the callback's last call and its destructor have returned.
+    pub fn is_released(&self) -> bool {
+        is_released(&self.0)
+    }
+
+    /// Lets this thread wait for the callback. The thread that drops the registration later can wait for the callback too.
+    pub fn end(&self) {
         let mut ended = ENDED.lock().unpoisoned();
         // A C program may never wait.
-        ended.retain(|(_, callback)| !is_released(callback));
-        ended.push((present_waiter(), self.0.clone()));
+        ended.retain(|earlier| !is_released(&earlier.callback));
+        ended.push(Ended { callback: self.0.clone(), waiter: present_waiter(), at: Mark::now() });
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.end();
     }
 }
 
@@ -146,7 +184,7 @@ impl TopicUse {
         let Some(callbacks) = &*callbacks else { return };
 
         let mut kept = callbacks.lock().unpoisoned();
-        kept.retain(|earlier| !Arc::ptr_eq(earlier, &registration) && !is_released(&earlier.0));
+        kept.retain(|earlier| !Arc::ptr_eq(earlier, &registration) && !earlier.is_released());
         kept.push(registration);
     }
 

@@ -31,7 +31,19 @@ use super::{
 ///
 /// dtt_testnet_new, dtt_events_recv and the functions that end in _close wait all the same. An event loop uses dtt_events_fd,
 /// dtt_topic_close_async and dtt_node_close_async instead.
-pub struct dtt_call_t(Arc<Call>, Mutex<Option<Registration>>);
+pub struct dtt_call_t(Arc<Call>, Mutex<Vec<Registration>>);
+
+impl dtt_call_t {
+    /// A replaced callback may still run when this handle is freed, so it stays registered until it is released.
+    fn register(&self, callback: Registration) {
+        let mut callbacks = self.1.lock().unpoisoned();
+        if let Some(replaced) = callbacks.last() {
+            replaced.end();
+        }
+        callbacks.retain(|earlier| !earlier.is_released());
+        callbacks.push(callback);
+    }
+}
 
 impl Opaque for dtt_call_t {
     const NAME: &'static str = "dtt_call_t";
@@ -105,7 +117,7 @@ pub unsafe extern "C" fn dtt_call_set_callback(
         let call = handle::borrow(call, "call")?;
         let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
         let mut userdata = Userdata::new(userdata, destructor);
-        *call.1.lock().unpoisoned() = Some(userdata.register());
+        call.register(userdata.register());
 
         let waker = Arc::new(Function(function, userdata));
         call.0.set_waker(Foreign::new(waker.into(), Mask::for_c()));

@@ -2,15 +2,19 @@
 
 use std::time::{Duration, Instant};
 
-use dtt_embed::ending;
+use dtt_embed::ending::{self, Mark};
 
-use super::{entry::entry, error::dtt_error_t, status::dtt_status_t};
+use super::{
+    entry::{Outcome, entry},
+    error::dtt_error_t,
+    status::dtt_status_t,
+};
 
 /// A longer timeout could overflow the clock.
 const LONGEST_WAIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-/// Waits until the callbacks that this thread has ended, and their destructors, have returned. The destructors of dtt.hpp call this
-/// function. In C, call it before you free what such a callback uses, or unload its code.
+/// Waits until the callbacks that this thread has ended, and their destructors, have returned. Call this function before you free
+/// what such a callback uses, or unload its code.
 ///
 /// A thread ends:
 /// - a topic's request handlers and its rotation, by freeing the last handle, queue or watch that keeps the topic open. Options of a join
@@ -24,8 +28,29 @@ const LONGEST_WAIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT (a callback is still in use, and later calls do not wait for it).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_callbacks_wait(timeout_ms: u64, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || {
-        let limit = Duration::from_millis(timeout_ms).min(LONGEST_WAIT);
-        Ok(ending::wait_for_ended(Instant::now() + limit)?)
-    })
+    entry(error, || wait(Mark::FIRST, timeout_ms))
+}
+
+/// Returns a mark for dtt_callbacks_wait_since. A mark has a meaning only on the thread that took it, and needs no freeing. Any thread.
+#[unsafe(no_mangle)]
+pub extern "C" fn dtt_callbacks_mark() -> u64 {
+    Mark::now().0
+}
+
+/// Like dtt_callbacks_wait, but only for the callbacks that this thread has ended since dtt_callbacks_mark returned `mark`. Earlier ones are
+/// left to a later dtt_callbacks_wait. The destructors of dtt.hpp use this function, so that each waits only for its own callbacks.
+///
+/// Any thread. DTT_OK, DTT_TIMEOUT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_callbacks_wait_since(
+    mark: u64,
+    timeout_ms: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || wait(Mark(mark), timeout_ms))
+}
+
+fn wait(since: Mark, timeout_ms: u64) -> Outcome {
+    let limit = Duration::from_millis(timeout_ms).min(LONGEST_WAIT);
+    Ok(ending::wait_for_ended(since, Instant::now() + limit)?)
 }

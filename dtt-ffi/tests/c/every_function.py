@@ -167,7 +167,7 @@ for comment, result, function, parameters in found:
             tested.add((function, name))
 
 untested = {name for _, _, name, p in found if p.strip() != "void"} - {function for function, _ in tested}
-assert untested == {"dtt_callbacks_wait", "dtt_log_set_callback", "dtt_debug_panic", "dtt_status_name", "dtt_config_key", "dtt_config_about"}, untested
+assert untested == {"dtt_callbacks_wait", "dtt_callbacks_wait_since", "dtt_log_set_callback", "dtt_debug_panic", "dtt_status_name", "dtt_config_key", "dtt_config_about"}, untested
 assert len(tested) > 100, len(tested)
 
 print('#include "test.h"')

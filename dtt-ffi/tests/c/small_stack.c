@@ -115,6 +115,8 @@ static int changed(void) {
     CALL(dtt_error_refusal, *dtt_error_refusal(error) == 0)                                                            \
     CALL(dtt_error_free, (dtt_error_free(error), error = NULL, 1))                                                     \
     CALL(dtt_callbacks_wait, !dtt_callbacks_wait(DTT_FOREVER, &error))                                                 \
+    CALL(dtt_callbacks_mark, dtt_callbacks_mark() != dtt_callbacks_mark())                                             \
+    CALL(dtt_callbacks_wait_since, !dtt_callbacks_wait_since(0, DTT_FOREVER, &error))                                  \
     CALL(dtt_log_set_callback, !dtt_log_set_callback(DTT_LOG_TRACE, on_line, NULL, NULL, &error))                      \
     CALL(dtt_config_new, !dtt_config_new(&config, &error))                                                             \
     CALL(dtt_config_key, dtt_config_key(0) != NULL)                                                                    \

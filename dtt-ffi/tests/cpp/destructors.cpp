@@ -336,8 +336,8 @@ void a_failed_attempt_leaves_the_wait_to_its_destructor(const members &net) {
     asked.wait();
 }
 
-// The handler can return only after the attempt.
-void an_attempt_does_not_wait_for_a_topic_that_c_has_freed(const members &net) {
+// The handler can return only after all of the C++ calls.
+void nothing_waits_for_a_topic_that_c_has_freed(const members &net) {
     probe handler;
     std::promise<void> may_return;
     auto topic = net.join();
@@ -353,14 +353,35 @@ void an_attempt_does_not_wait_for_a_topic_that_c_has_freed(const members &net) {
     dtt_topic_t *last_handle = nullptr;
     check(dtt_node_join_ticket(net.service.get(), ticket.text().c_str(), nullptr, &last_handle, nullptr) == DTT_OK, "C joins the topic");
     topic.reset();
-    dtt_topic_free(last_handle);
+    dtt::pending_call().attempt([&] {
+        dtt_topic_free(last_handle);
+        return net.service.sync(1s);
+    });
 
-    dtt::pending_call call;
-    call.attempt([&] { return net.service.sync(1s); });
+    // The temporary options and the temporary call have destructors that wait.
+    dtt::pending_call().attempt([&] { return net.service.join(dtt::ticket::create(), dtt::join_options()); });
+    net.service.sync(1ms);
+
+    probe rotation;
+    net.join(dtt::join_options().rotate(rotation.callback())).reset();
+    check(rotation.is_destroyed, "a destructor still waits for its own callback");
+
     may_return.set_value();
     check(dtt_callbacks_wait(DTT_FOREVER, nullptr) == DTT_OK, "C waits for the handler");
-    check(handler.is_destroyed, "the attempt has left the handler to that wait");
+    check(handler.is_destroyed, "the C++ calls have left the handler to that wait");
     asked.wait();
+}
+
+void a_rotation_ends_when_its_last_options_replace_it(const members &net) {
+    probe rotation;
+    dtt::join_options options;
+    options.rotate(rotation.callback());
+    auto topic = net.join(options);
+    rotation.wait_for_call();
+    topic.reset();
+
+    options.rotate([](const auto &...) { return dtt::id{}; });
+    check(rotation.is_destroyed, "the replaced rotation is destroyed");
 }
 
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
@@ -439,6 +460,20 @@ void a_ready_callback_ends_with_its_call(const members &net) {
         ready.wait_for_call();
     }
     check(ready.is_destroyed, "the callback of a pending call is destroyed");
+}
+
+void a_replaced_ready_callback_ends_with_its_call(const members &net) {
+    probe ready;
+    const dtt::topic topic = net.service.join(dtt::ticket::create());
+    {
+        dtt::pending_call call;
+        call.on_ready(ready.callback());
+        while (call.attempt([&] { return topic.wait_joined(200ms); })) {
+        }
+        ready.wait_for_call();
+        call.on_ready([] {});
+    }
+    check(ready.is_destroyed, "the replaced callback of a pending call is destroyed");
 }
 
 void a_log_function_ends_when_it_is_replaced(const members &net) {
@@ -542,12 +577,14 @@ int main() {
     a_handler_ends_with_a_join_that_is_given_up(net, "name", "secret");
     a_handler_ends_with_a_failed_join_on_another_thread(net);
     a_failed_attempt_leaves_the_wait_to_its_destructor(net);
-    an_attempt_does_not_wait_for_a_topic_that_c_has_freed(net);
+    nothing_waits_for_a_topic_that_c_has_freed(net);
+    a_rotation_ends_when_its_last_options_replace_it(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
     a_handler_calls_its_topic_during_the_destructor(net);
     a_ready_callback_ends_with_its_call(net);
+    a_replaced_ready_callback_ends_with_its_call(net);
     a_handler_destroys_its_own_topic(net);
     a_handler_owns_its_topic(net);
     check(expired_waits == 0, "no destructor has waited until its limit");
