@@ -146,7 +146,8 @@ using handle = std::unique_ptr<T, freer<Free>>;
 // Its destructor waits for the callbacks that this thread has ended during its lifetime. The program may have ended others through
 // dtt.h, and those must not hold up this thread.
 //
-// A join or a sync needs that too: it can be the last holder of callbacks, since the program may destroy their topic during the call.
+// A setter needs that too, since it may end a rotation, or destroy a function whose captured objects have callbacks.
+// So does a join or a sync: it can be the last holder of callbacks, since the program may destroy their topic during the call.
 // Inside pending_call::attempt, the library leaves these callbacks to that object's destructor.
 class waits_at_return {
 public:
@@ -334,6 +335,7 @@ public:
     // not call this library. The destructor waits up to 10 s for a running call, and destroys the function.
     template <class F>
     void on_ready(F function) {
+        const detail::waits_at_return waiting;
         auto owned = std::make_unique<F>(std::move(function));
         detail::call(
             dtt_call_set_callback, handle_.get(), +[](void *userdata) noexcept { (*static_cast<F *>(userdata))(); },
@@ -969,6 +971,7 @@ namespace detail {
 // Gives a handler of requests to a topic, or to the options of a join.
 template <class S, class T, class F>
 void set_handler(S setter, T *target, F function) {
+    const waits_at_return waiting;
     auto owned = std::make_unique<F>(std::move(function));
     detail::call(
         setter, target,
@@ -1010,11 +1013,11 @@ public:
         return *this;
     }
     join_options &rotate(const schedule &changes) {
+        const detail::waits_at_return waiting;
         detail::call(dtt_join_options_set_schedule, handle_.get(), changes.get());
         return *this;
     }
     join_options &rotate(rotation derive) {
-        // These options can be the last holder of the rotation that this one replaces.
         const detail::waits_at_return waiting;
         auto owned = std::make_unique<rotation>(std::move(derive));
         detail::call(

@@ -144,19 +144,14 @@ impl Registration {
     pub fn is_released(&self) -> bool {
         is_released(&self.0)
     }
-
-    /// Lets this thread wait for the callback. The thread that drops the registration later can wait for the callback too.
-    pub fn end(&self) {
-        let mut ended = ENDED.lock().unpoisoned();
-        // A C program may never wait.
-        ended.retain(|earlier| !is_released(&earlier.callback));
-        ended.push(Ended { callback: self.0.clone(), waiter: present_waiter(), at: Mark::now() });
-    }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.end();
+        let mut ended = ENDED.lock().unpoisoned();
+        // A C program may never wait.
+        ended.retain(|earlier| !is_released(&earlier.callback));
+        ended.push(Ended { callback: self.0.clone(), waiter: present_waiter(), at: Mark::now() });
     }
 }
 

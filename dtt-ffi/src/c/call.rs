@@ -37,9 +37,6 @@ impl dtt_call_t {
     /// A replaced callback may still run when this handle is freed, so it stays registered until it is released.
     fn register(&self, callback: Registration) {
         let mut callbacks = self.1.lock().unpoisoned();
-        if let Some(replaced) = callbacks.last() {
-            replaced.end();
-        }
         callbacks.retain(|earlier| !earlier.is_released());
         callbacks.push(callback);
     }

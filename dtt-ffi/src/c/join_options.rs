@@ -45,7 +45,7 @@ impl dtt_join_options_t {
     }
 }
 
-pub(super) fn set(
+fn set(
     options: *mut dtt_join_options_t,
     error: *mut *mut dtt_error_t,
     set: impl FnOnce(JoinOptions) -> Result<JoinOptions, Fault>,
@@ -56,7 +56,7 @@ pub(super) fn set(
     })
 }
 
-fn change(
+pub(super) fn change(
     options: *mut dtt_join_options_t,
     error: *mut *mut dtt_error_t,
     change: impl FnOnce(&mut Settings) -> Outcome,

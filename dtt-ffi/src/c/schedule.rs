@@ -12,7 +12,7 @@ use super::{
     entry::{Fault, entry, release},
     error::dtt_error_t,
     handle::{self, Opaque, Out},
-    join_options::{dtt_join_options_t, set},
+    join_options::{change, dtt_join_options_t},
     status::dtt_status_t::{self, DTT_INVALID_ARGUMENT},
 };
 
@@ -75,7 +75,13 @@ pub unsafe extern "C" fn dtt_join_options_set_schedule(
     schedule: *const dtt_schedule_t,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
-    set(options, error, |options| Ok(options.rotation(handle::borrow(schedule, "schedule")?.rotation.clone())))
+    change(options, error, |settings| {
+        let rotation = handle::borrow(schedule, "schedule")?.rotation.clone();
+        settings.engine = settings.engine.clone().rotation(rotation);
+        // The schedule replaces a callback, which later joins must not hold.
+        settings.rotation = None;
+        Ok(())
+    })
 }
 
 /// Frees a schedule. Topics that use it go on. NULL is fine. Any thread.

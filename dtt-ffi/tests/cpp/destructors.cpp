@@ -372,7 +372,8 @@ void nothing_waits_for_a_topic_that_c_has_freed(const members &net) {
     asked.wait();
 }
 
-void a_rotation_ends_when_its_last_options_replace_it(const members &net) {
+template <class Replacement>
+void a_rotation_ends_when_its_last_options_replace_it(const members &net, const Replacement &replacement) {
     probe rotation;
     dtt::join_options options;
     options.rotate(rotation.callback());
@@ -380,8 +381,33 @@ void a_rotation_ends_when_its_last_options_replace_it(const members &net) {
     rotation.wait_for_call();
     topic.reset();
 
-    options.rotate([](const auto &...) { return dtt::id{}; });
+    options.rotate(replacement);
     check(rotation.is_destroyed, "the replaced rotation is destroyed");
+}
+
+// `set` gives its argument to a setter.
+template <class Set>
+void a_rotation_ends_with_a_replaced_function_that_holds_its_topic(const members &net, Set set) {
+    probe rotation;
+    std::shared_ptr<dtt::topic> topic = net.join(dtt::join_options().rotate(rotation.callback()));
+    rotation.wait_for_call();
+    set([held = std::move(topic)](const auto &...) { return dtt::id{}; });
+
+    set([](const auto &...) { return dtt::id{}; });
+    check(rotation.is_destroyed, "the rotation of a replaced function's topic is destroyed");
+}
+
+void setters_wait_for_what_they_end(const members &net) {
+    a_rotation_ends_when_its_last_options_replace_it(net, [](const auto &...) { return dtt::id{}; });
+    a_rotation_ends_when_its_last_options_replace_it(net, dtt::schedule());
+
+    dtt::pending_call call;
+    dtt::join_options options;
+    a_rotation_ends_with_a_replaced_function_that_holds_its_topic(net, [&](auto function) { call.on_ready(std::move(function)); });
+    a_rotation_ends_with_a_replaced_function_that_holds_its_topic(net, [&](auto function) {
+        options.on_request([owned = std::move(function)](const dtt::request &) { return owned(); });
+    });
+    a_rotation_ends_with_a_replaced_function_that_holds_its_topic(net, [&](auto function) { options.rotate(std::move(function)); });
 }
 
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
@@ -578,7 +604,7 @@ int main() {
     a_handler_ends_with_a_failed_join_on_another_thread(net);
     a_failed_attempt_leaves_the_wait_to_its_destructor(net);
     nothing_waits_for_a_topic_that_c_has_freed(net);
-    a_rotation_ends_when_its_last_options_replace_it(net);
+    setters_wait_for_what_they_end(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
