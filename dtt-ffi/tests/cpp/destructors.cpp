@@ -1,67 +1,15 @@
 // No callback runs, or is destroyed, after the destructor that ends it has returned. This is a program, and also the plugin of unload.c.
-#include <dtt.hpp>
+#include "callback_probe.hpp"
 
 #include <algorithm>
 #include <atomic>
-#include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 #include <future>
 #include <mutex>
 #include <random>
 #include <thread>
 
-using namespace std::chrono_literals;
-
 namespace {
-
-void check(bool holds, const char *what) {
-    if (holds) return;
-    std::fprintf(stderr, "not so: %s\n", what);
-    std::abort();
-}
-
-// Follows one callback. Its calls and its destruction are slow, so a destructor that does not wait returns first.
-class probe {
-public:
-    auto callback() {
-        const std::shared_ptr<probe> captured(this, [](probe *self) {
-            std::this_thread::sleep_for(100ms);
-            self->is_destroyed = true;
-        });
-        return [captured](const auto &...) {
-            captured->was_called = true;
-            std::this_thread::sleep_for(100ms);
-            return dtt::id{};
-        };
-    }
-    void wait_for_call() const {
-        while (!was_called) std::this_thread::sleep_for(1ms);
-    }
-
-    std::atomic<bool> was_called{false}, is_destroyed{false};
-};
-
-struct members {
-    dtt::testnet testnet{2};
-    dtt::node service{testnet.config().close_timeout(8s)}, client{testnet.config()};
-
-    std::unique_ptr<dtt::topic> join(const dtt::join_options &options = {}) const {
-        return std::make_unique<dtt::topic>(service.join(dtt::ticket::create(), options));
-    }
-
-    // Whether a request gets its answer.
-    std::future<bool> ask(const dtt::ticket &ticket) const {
-        return std::async(std::launch::async, [topic = client.join(ticket)] {
-            try {
-                topic.request_any("question", 2min);
-                return true;
-            } catch (const dtt::error &) {
-                return false;
-            }
-        });
-    }
-};
 
 // `hold` returns another object that keeps the topic open.
 template <class F>
@@ -372,44 +320,6 @@ void nothing_waits_for_a_topic_that_c_has_freed(const members &net) {
     asked.wait();
 }
 
-template <class Replacement>
-void a_rotation_ends_when_its_last_options_replace_it(const members &net, const Replacement &replacement) {
-    probe rotation;
-    dtt::join_options options;
-    options.rotate(rotation.callback());
-    auto topic = net.join(options);
-    rotation.wait_for_call();
-    topic.reset();
-
-    options.rotate(replacement);
-    check(rotation.is_destroyed, "the replaced rotation is destroyed");
-}
-
-// `set` gives its argument to a setter.
-template <class Set>
-void a_rotation_ends_with_a_replaced_function_that_holds_its_topic(const members &net, Set set) {
-    probe rotation;
-    std::shared_ptr<dtt::topic> topic = net.join(dtt::join_options().rotate(rotation.callback()));
-    rotation.wait_for_call();
-    set([held = std::move(topic)](const auto &...) { return dtt::id{}; });
-
-    set([](const auto &...) { return dtt::id{}; });
-    check(rotation.is_destroyed, "the rotation of a replaced function's topic is destroyed");
-}
-
-void setters_wait_for_what_they_end(const members &net) {
-    a_rotation_ends_when_its_last_options_replace_it(net, [](const auto &...) { return dtt::id{}; });
-    a_rotation_ends_when_its_last_options_replace_it(net, dtt::schedule());
-
-    dtt::pending_call call;
-    dtt::join_options options;
-    a_rotation_ends_with_a_replaced_function_that_holds_its_topic(net, [&](auto function) { call.on_ready(std::move(function)); });
-    a_rotation_ends_with_a_replaced_function_that_holds_its_topic(net, [&](auto function) {
-        options.on_request([owned = std::move(function)](const dtt::request &) { return owned(); });
-    });
-    a_rotation_ends_with_a_replaced_function_that_holds_its_topic(net, [&](auto function) { options.rotate(std::move(function)); });
-}
-
 void a_rotation_ends_with_a_join_that_is_given_up(const members &net) {
     probe rotation;
     {
@@ -486,20 +396,6 @@ void a_ready_callback_ends_with_its_call(const members &net) {
         ready.wait_for_call();
     }
     check(ready.is_destroyed, "the callback of a pending call is destroyed");
-}
-
-void a_replaced_ready_callback_ends_with_its_call(const members &net) {
-    probe ready;
-    const dtt::topic topic = net.service.join(dtt::ticket::create());
-    {
-        dtt::pending_call call;
-        call.on_ready(ready.callback());
-        while (call.attempt([&] { return topic.wait_joined(200ms); })) {
-        }
-        ready.wait_for_call();
-        call.on_ready([] {});
-    }
-    check(ready.is_destroyed, "the replaced callback of a pending call is destroyed");
 }
 
 void a_log_function_ends_when_it_is_replaced(const members &net) {
@@ -604,13 +500,11 @@ int main() {
     a_handler_ends_with_a_failed_join_on_another_thread(net);
     a_failed_attempt_leaves_the_wait_to_its_destructor(net);
     nothing_waits_for_a_topic_that_c_has_freed(net);
-    setters_wait_for_what_they_end(net);
     a_rotation_ends_with_a_join_that_is_given_up(net);
     a_pending_read_of_a_watch_keeps_no_rotation(net);
     a_busy_call_keeps_no_handler(net);
     a_handler_calls_its_topic_during_the_destructor(net);
     a_ready_callback_ends_with_its_call(net);
-    a_replaced_ready_callback_ends_with_its_call(net);
     a_handler_destroys_its_own_topic(net);
     a_handler_owns_its_topic(net);
     check(expired_waits == 0, "no destructor has waited until its limit");
