@@ -1962,7 +1962,7 @@ void dtt_call_free(dtt_call_t *call);
 // A thread ends:
 // - a topic's request handlers and its rotation, by freeing the last handle, queue or watch that keeps the topic open. Options of a join
 //   keep their callbacks until they are freed too. A rotation is in use until its topic has closed.
-// - the callback of a dtt_call_t and those that it has replaced, by freeing that handle.
+// - the present and the replaced callbacks of a dtt_call_t, by freeing that handle.
 // - the callbacks whose last holder was a join or a sync of a dtt_call_t, by freeing that handle. This function then also waits until the
 //   library has stopped the handle's pending call.
 // - the log's callback, by replacing it.

@@ -143,11 +143,11 @@ struct freer {
 template <class T, auto Free>
 using handle = std::unique_ptr<T, freer<Free>>;
 
-// Its destructor waits for the callbacks that this thread has ended during its lifetime. The program may have ended others through
-// dtt.h, and those must not hold up this thread.
+// A guard whose destructor waits for the callbacks that this thread has ended since the guard was made. Earlier callbacks, which the
+// program has ended through dtt.h, must not hold up this thread.
 //
-// A setter needs that too, since it may end a rotation, or destroy a function whose captured objects have callbacks.
-// So does a join or a sync: it can be the last holder of callbacks, since the program may destroy their topic during the call.
+// A setter needs the guard too, since a setter may end a rotation, or destroy a function whose captured objects have callbacks.
+// A join or a sync can be the last holder of callbacks, since the program may destroy their topic during the call.
 // Inside pending_call::attempt, the library leaves these callbacks to that object's destructor.
 class waits_at_return {
 public:
