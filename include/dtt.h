@@ -82,7 +82,7 @@
 #define DTT_VERSION_MINOR 1
 
 // The version of this header.
-#define DTT_VERSION_PATCH 11
+#define DTT_VERSION_PATCH 12
 
 // The version of the ABI, which is also in the library's soname. As long as it stays the same, functions, numbers and
 // options are only added.

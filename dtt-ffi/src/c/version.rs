@@ -14,7 +14,7 @@ pub const DTT_VERSION_MAJOR: u32 = 0;
 /// The version of this header.
 pub const DTT_VERSION_MINOR: u32 = 1;
 /// The version of this header.
-pub const DTT_VERSION_PATCH: u32 = 11;
+pub const DTT_VERSION_PATCH: u32 = 12;
 /// The version of the ABI, which is also in the library's soname. As long as it stays the same, functions, numbers and
 /// options are only added.
 pub const DTT_ABI_VERSION: u32 = 0;
