@@ -19,6 +19,7 @@ import processes
 import running
 import stories
 import teams
+import weak_links
 from judging import Finding, Grade, Run, Verdict
 
 REPORTS = Path("target/compare")
@@ -54,6 +55,9 @@ class Comparison:
                     lines.append(f"  {finding.verdict.name}: {finding.step}")
                     lines.append(f"    {self.new.name}: {judging.counts(finding.new)}")
                     lines.append(f"    {old.name}: {judging.counts(finding.old)}")
+        for step, results in judging.broken_rules(self.runs[self.new]).items():
+            lines.append(f"  BROKEN RULE, {results[0].broken_rule}: {step}")
+            lines.append(f"    {self.new.name}: {judging.counts(results)}")
         return "\n".join(lines)
 
     def details(self) -> str:
@@ -70,7 +74,25 @@ class Comparison:
 
 
 def draw(seed: int) -> stories.Story:
+    if weak_links.is_weak(seed):
+        return weak_links.draw(seed)
     return teams.draw(seed) if teams.is_team(seed) else stories.draw(seed)
+
+
+def features(story: stories.Story) -> set[str]:
+    """The names by which `--with` selects a story: those of its events, and `weak`."""
+    names = {event.split()[0] for event in story.events}
+    return names | {"weak"} if story.weak_link else names
+
+
+def select(seeds: list[int], feature: str | None) -> list[int]:
+    if feature is None:
+        return seeds
+    selected = [seed for seed in seeds if feature in features(draw(seed))]
+    if not selected:
+        known = sorted({name for seed in seeds for name in features(draw(seed))})
+        raise argparse.ArgumentTypeError(f"none of these seeds has {feature!r}. They have: {', '.join(known)}")
+    return selected
 
 
 def compare(seed: int, new: Build, older: list[Build], least_runs: int) -> Comparison:
@@ -94,9 +116,10 @@ def compare(seed: int, new: Build, older: list[Build], least_runs: int) -> Compa
 
 
 def run_campaign(seeds: list[int], new: Build, older: list[Build], jobs: int, least_runs: int) -> bool:
-    """Returns whether every story has run to its end, and none is worse or costlier."""
+    """Returns whether every story has run to its end, and none breaks a rule, is worse or is costlier."""
     verdicts: dict[Build, dict[int, Verdict]] = {old: {} for old in older}
     unfinished = []
+    breaking = []
     run_count = 0
     REPORTS.mkdir(parents=True, exist_ok=True)
 
@@ -116,6 +139,8 @@ def run_campaign(seeds: list[int], new: Build, older: list[Build], jobs: int, le
             run_count += sum(len(runs) for runs in comparison.runs.values())
             if comparison.is_unfinished():
                 unfinished.append(seed)
+            if judging.broken_rules(comparison.runs[new]):
+                breaking.append(seed)
             for old, findings in comparison.findings.items():
                 verdicts[old][seed] = judging.overall(findings)
 
@@ -124,7 +149,9 @@ def run_campaign(seeds: list[int], new: Build, older: list[Build], jobs: int, le
         print(f"{new.name} against {old.name}: {totals(by_seed)}")
     if unfinished:
         print(f"did not run to the end: {seed_list(unfinished)}")
-    return not unfinished and not any(failing_seeds(by_seed) for by_seed in verdicts.values())
+    if breaking:
+        print(f"{new.name} breaks a rule: {seed_list(breaking)}")
+    return not unfinished and not breaking and not any(failing_seeds(by_seed) for by_seed in verdicts.values())
 
 
 def failing_seeds(verdicts: dict[int, Verdict]) -> list[int]:
@@ -174,10 +201,15 @@ def main() -> None:
     parser.add_argument("new", help="a build: today, last for the last release, a commit, or a folder for PYTHONPATH")
     parser.add_argument("older", nargs="+", help="the builds to compare it with")
     parser.add_argument("--seeds", type=parse_seeds, default="0..100", help="for example 0..100, or 7,12")
+    parser.add_argument("--with", dest="feature", help="only the seeds with a weak link (weak), or with this event")
     parser.add_argument("--jobs", type=positive, default=4 * len(os.sched_getaffinity(0)), help="stories at once")
     parser.add_argument("--runs", type=positive, default=1, help="runs on each build, even if they do not differ")
     parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    try:
+        options.seeds = select(options.seeds, options.feature)
+    except argparse.ArgumentTypeError as error:
+        parser.error(str(error))
     if options.check_arguments:
         return
 

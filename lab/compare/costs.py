@@ -12,21 +12,29 @@ from judging import Cost, Result
 MEMORY_NOISE = 8_000_000
 TRAFFIC_NOISE = 250_000
 WRITES_NOISE = 2_000_000
+#: The same for one job on a weak link.
+CARRIED_NOISE = 50_000
+#: Packets on these interfaces stay in the host, or pass its real interface too.
+INNER_INTERFACES = ("lo", "up0", "down0")
 
 
 def _numbers(path: Path) -> dict[str, int]:
     return {name: int(number) for name, number in re.findall(r"^(\w+):\s+(\d+)", path.read_text(), re.MULTILINE)}
 
 
-def _traffic(path: Path) -> int:
-    """The bytes that a host has sent and received since it was made."""
-    total = 0
-    for line in path.read_text().splitlines()[2:]:
-        interface, counters = line.split(":")
-        received, sent = counters.split()[0], counters.split()[8]
-        if interface.strip() != "lo":
-            total += int(received) + int(sent)
-    return total
+def _interfaces(process_id: int) -> dict[str, tuple[int, int]]:
+    """The bytes that each interface of a process's host has received and sent since it was made."""
+    interfaces = {}
+    for line in Path("/proc", str(process_id), "net/dev").read_text().splitlines()[2:]:
+        name, counters = line.split(":")
+        interfaces[name.strip()] = int(counters.split()[0]), int(counters.split()[8])
+    return interfaces
+
+
+def carried_bytes(process_id: int) -> int:
+    """What the weak link of a process's host has carried in both directions. Packets that its queues dropped do not count."""
+    interfaces = _interfaces(process_id)
+    return interfaces["up0"][1] + interfaces["down0"][1]
 
 
 class Meter:
@@ -44,7 +52,8 @@ class Meter:
         # The pages of the library's code would hide a rise of the heap.
         peak = 1024 * (status["VmHWM"] - status["RssFile"])
         self._memory[member] = max(self._memory[member], peak)
-        self._traffic[member] = _traffic(folder / "net/dev")
+        interfaces = _interfaces(process_id)
+        self._traffic[member] = sum(sum(counts) for name, counts in interfaces.items() if name not in INNER_INTERFACES)
         # The files are in memory, so no device counts them. `wchar` leaves out what is sent with the calls for sockets.
         self._writes[member] += _numbers(folder / "io")["wchar"]
 

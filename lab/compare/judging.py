@@ -15,6 +15,9 @@ from dataclasses import dataclass
 SLOWER_FACTOR = 1.5
 SLOWER_SECONDS = 8
 COSTLIER_FACTOR = 1.5
+#: The rules that a build has to keep even if the older builds break them.
+SLOW_LINK_RULE = "a slow link only delays"
+RESUMING_RULE = "an interrupted download goes on where it stopped"
 
 
 class Grade(enum.IntEnum):
@@ -64,6 +67,7 @@ class Result:
     #: For people. It is not compared.
     detail: str = ""
     cost: Cost | None = None
+    broken_rule: str = ""
 
     def __str__(self) -> str:
         return f"{self.text}, {self.missing} missing" if self.missing else self.text
@@ -109,6 +113,39 @@ def grade_values(table: Mapping[str, int], written: Mapping[str, int], stored_ke
     if any(key in stored_keys and key not in table for key in outdated):
         return Result("a stored key is absent", Grade.UNTRUE, len(outdated))
     return Result(missing=len(outdated))
+
+
+def grade_delivery(absent: int, missed: int, is_link_steady: bool) -> Result:
+    """The authors still hold all messages. The counts are sums over the subscribers, and `absent` excludes `missed`."""
+    if missed:
+        rule = SLOW_LINK_RULE if is_link_steady else ""
+        return Result("held messages are reported as missed", Grade.UNTRUE, missed + absent, broken_rule=rule)
+    return Result(missing=absent)
+
+
+def grade_requests(errors: Sequence[str]) -> Result:
+    """The names of the errors of requests on a steady link. Only the caller's timeout may end such a request."""
+    if not errors:
+        return Result()
+    rule = SLOW_LINK_RULE if set(errors) != {"TimeoutError"} else ""
+    return Result(", ".join(sorted(set(errors))), Grade.FAILED, len(errors), broken_rule=rule)
+
+
+def grade_background_syncs(absent: int) -> Result:
+    """Together, the syncs had time to carry the messages several times."""
+    if absent:
+        return Result("the syncs store nothing", Grade.FAILED, absent, broken_rule=RESUMING_RULE)
+    return Result()
+
+
+def broken_rules(runs: Sequence[Run]) -> dict[str, list[Result]]:
+    """The results that break a rule, by step."""
+    broken: dict[str, list[Result]] = {}
+    for run in runs:
+        for step, result in run.items():
+            if result.broken_rule:
+                broken.setdefault(step, []).append(result)
+    return broken
 
 
 def is_worse(one: Result, other: Result) -> bool:

@@ -16,8 +16,10 @@ from unittest import mock
 import campaign
 import costs
 import judging
+import processes
 import running
 import stories
+import weak_links
 from judging import Cost, Grade, Result, Verdict
 
 FINE = Result("complete", seconds=1)
@@ -78,6 +80,39 @@ class Verdicts(unittest.TestCase):
         self.assertEqual(judging.grade_values({"k": 1}, {"k": 2}, {"k"}), Result(missing=1))
         self.assertEqual(judging.grade_values({}, {"k": 2}, set()), Result(missing=1))
         self.assertEqual(judging.grade_values({}, {"k": 2}, {"k"}).grade, Grade.UNTRUE)
+
+
+class WeakLinks(unittest.TestCase):
+    def test_a_held_message_that_is_missed_is_worse_than_a_late_one(self) -> None:
+        late = judging.grade_delivery(absent=5, missed=0, is_link_steady=True)
+        missed = judging.grade_delivery(absent=0, missed=1, is_link_steady=True)
+        self.assertEqual(late, Result(missing=5))
+        self.assertEqual(verdict([missed], [late]), Verdict.WORSE)
+        self.assertEqual(missed.broken_rule, judging.SLOW_LINK_RULE)
+
+    def test_after_an_outage_a_missed_message_is_compared_but_breaks_no_rule(self) -> None:
+        missed = judging.grade_delivery(absent=0, missed=1, is_link_steady=False)
+        self.assertEqual((missed.grade, missed.broken_rule), (Grade.UNTRUE, ""))
+
+    def test_only_the_callers_timeout_may_end_a_request(self) -> None:
+        self.assertEqual(judging.grade_requests([]), Result())
+        timed_out = judging.grade_requests(["TimeoutError"])
+        self.assertEqual((timed_out.grade, timed_out.broken_rule), (Grade.FAILED, ""))
+        lost = judging.grade_requests(["TimeoutError", "LostError"])
+        self.assertEqual((lost.grade, lost.broken_rule), (Grade.FAILED, judging.SLOW_LINK_RULE))
+
+    def test_background_syncs_must_store_the_photo(self) -> None:
+        self.assertEqual(judging.grade_background_syncs(absent=0), Result())
+        self.assertEqual(judging.grade_background_syncs(absent=1).broken_rule, judging.RESUMING_RULE)
+
+    def test_no_job_on_a_steady_link_follows_an_interruption(self) -> None:
+        for seed in range(500):
+            for chapter in weak_links.draw(seed).chapters[:-1]:
+                self.assertNotIn("cut_link", [step.action for step in chapter])
+
+    def test_every_call_times_out_before_it_counts_as_hanging(self) -> None:
+        steps = [step for seed in range(500) for chapter in weak_links.draw(seed).chapters for step in chapter]
+        self.assertLess(max(step.arguments.get("timeout", 0) for step in steps), processes.HANG_LIMIT)
 
 
 def using(*amounts: int) -> list[Result]:
@@ -141,6 +176,19 @@ class Campaigns(unittest.TestCase):
     def test_a_risen_cost_is_repeated_and_fails(self) -> None:
         new, old = using(200, 100)
         self.assertEqual(self.campaign("cost", new=new, old=old), (False, {"new": 3, "old": 3}))
+
+    def test_a_broken_rule_fails_even_if_both_builds_break_it(self) -> None:
+        lost = judging.grade_requests(["LostError"])
+        self.assertFalse(self.campaign("request", new=lost, old=lost)[0])
+        self.assertTrue(self.campaign("request", new=Result(), old=lost)[0])
+
+    def test_a_feature_selects_seeds(self) -> None:
+        seeds = list(range(100))
+        self.assertEqual(campaign.select(seeds, None), seeds)
+        self.assertEqual(campaign.select(seeds, "weak"), [seed for seed in seeds if weak_links.is_weak(seed)])
+        for seed in campaign.select(seeds, "requests"):
+            self.assertIn("requests", campaign.draw(seed).events)
+        self.assertRaises(argparse.ArgumentTypeError, campaign.select, seeds, "waek")
 
     def test_a_campaign_needs_seeds(self) -> None:
         self.assertEqual(campaign.parse_seeds("3..5,9,4"), [3, 4, 9])

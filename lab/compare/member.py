@@ -19,6 +19,7 @@ import socketserver
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import dtt
@@ -95,7 +96,7 @@ class Program:
         self.cursor = None
         self.stored_labels = []
         if role == "server":
-            self.topic.on_request(lambda request: request.content)
+            self.topic.on_request(lambda request: request.content.rstrip())
         elif role == "reader":
             self.events = self.topic.events(timeout)
         elif role == "phone":
@@ -132,8 +133,8 @@ class Program:
     def sync(self, timeout: float) -> str:
         return self.node.sync_report(timeout).outcome
 
-    def set(self, key: str, version: int, stores: int | None, timeout: float) -> None:
-        self.topic.set(key, str(version), stores=stores, timeout=timeout)
+    def set(self, key: str, version: int, size: int, stores: int | None, timeout: float) -> None:
+        self.topic.set(key, str(version).ljust(size), stores=stores, timeout=timeout)
 
     def values(self, keys: str, timeout: float) -> dict[str, int]:
         return versions_of(self.topic.values(keys, timeout=timeout))
@@ -143,6 +144,22 @@ class Program:
 
     def request(self, node_id: str, timeout: float) -> None:
         self.topic.request(dtt.NodeId(node_id), b"ping", timeout)
+
+    def request_together(self, node_id: str, count: int, size: int, timeout: float) -> list[str]:
+        """Sends the requests at once, and returns the names of their errors."""
+        member, content = dtt.NodeId(node_id), b"ping".ljust(size)
+        with ThreadPoolExecutor(count) as pool:
+            requests = [pool.submit(self.topic.request, member, content, timeout) for _ in range(count)]
+        return [type(request.exception()).__name__ for request in requests if request.exception()]
+
+    def subscribe(self) -> None:
+        """Gives a server the background reader that a phone has from the start."""
+        self.reader = BackgroundReader(self.topic.events())
+        self.reader.start()
+
+    def read_so_far(self) -> tuple[int, int]:
+        """How many messages the background reader has received, and how many it was told to have missed."""
+        return len(set(self.reader.labels)), self.reader.missed
 
     def read(self, pause: float) -> list[str]:
         """The subscriber's messages, up to the end of the history or of a closed topic's queue."""

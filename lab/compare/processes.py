@@ -15,8 +15,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-#: After this many seconds, a call counts as one that never ends. Every timeout in a story is far shorter.
+#: After this many seconds, a call counts as one that never ends. Every timeout in a story is shorter.
 HANG_LIMIT = 240
+NARROW_LINK = Path(__file__).resolve().parents[2] / "tools/lab/narrow-link"
 
 
 class CallError(Exception):
@@ -70,7 +71,29 @@ def refuse_dials(namespace: str, addresses: list[str]) -> None:
             }}
         }}
     """
+    _load_rules(namespace, rules)
+
+
+def _load_rules(namespace: str, rules: str) -> None:
     subprocess.run(["ip", "netns", "exec", namespace, "nft", "-f", "-"], input=rules, text=True, check=True)
+
+
+def narrow_link(namespace: str, rate: int, queue: float) -> None:
+    subprocess.run([NARROW_LINK, namespace, str(rate), str(queue)], check=True)
+
+
+def set_outage(namespaces: list[str], address: str, is_cut: bool) -> None:
+    """Cuts or restores all paths from and to one address. The receivers drop the packets, so no sender gets an error."""
+    drops = f'iifname "net0" ip saddr {address} drop; iifname "net0" ip daddr {address} drop;' if is_cut else ""
+    rules = f"""
+        table ip outage
+        flush table ip outage
+        table ip outage {{
+            chain incoming {{ type filter hook input priority 0; {drops} }}
+        }}
+    """
+    for namespace in namespaces:
+        _load_rules(namespace, rules)
 
 
 @contextlib.contextmanager

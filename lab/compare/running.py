@@ -14,8 +14,9 @@ from typing import Any
 
 import costs
 import damage
+import judging
 import processes
-from judging import Grade, Result, Run, grade_history, grade_messages, grade_receipt, grade_values
+from judging import Cost, Grade, Result, Run, grade_history, grade_messages, grade_receipt, grade_values
 from processes import CallError, NoAnswerError, Process
 from stories import KEYS, Member, Step, Story
 
@@ -27,6 +28,8 @@ UNSERVED_TIMEOUT = 10
 SETTLE_TIME = 15
 #: The calls that a member skips for the rest of a chapter after a timeout, since each might take as long again.
 SKIPPED_AFTER_TIMEOUT = ("joined", "confirm", "sync", "values", "request", "read")
+#: The steps whose time is compared although they have no timeout.
+TIMED = ("close", "suspend", "sync_in_background")
 NO_PUBLIC_SERVICES = "relays=disabled,address_lookups=disabled,port_mapping=false,proxy=disabled"
 NO_DHT = "dht.bootstrap=127.0.0.1:1,dht.retries=0"
 #: The name of the last result, which every run has.
@@ -67,6 +70,12 @@ class _Runner:
         #: The keys that a keeper's disk is known to have.
         self.stored_keys: set[str] = set()
         self.results: dict[str, Result] = {}
+        #: The member with the weak link, and whether that link has worked without an interruption so far.
+        self.weak_member = ""
+        self.is_link_steady = True
+        #: What earlier steps have counted already: the weak link's bytes, and the missed messages of all subscribers.
+        self.carried = 0
+        self.missed = 0
 
     def close(self) -> None:
         for process in self.processes.values():
@@ -123,7 +132,7 @@ class _Runner:
         is_served = arguments.pop("served", True)
         waits_for_others = "served" in step.arguments
         if waits_for_others:
-            arguments["timeout"] = TIMEOUT if is_served else UNSERVED_TIMEOUT
+            arguments.setdefault("timeout", TIMEOUT if is_served else UNSERVED_TIMEOUT)
 
         began = time.monotonic()
         try:
@@ -135,7 +144,7 @@ class _Runner:
             result = Result(error.kind, Grade.FAILED, detail=str(error))
 
         # The time of the other steps shows only how busy the machine is.
-        seconds = time.monotonic() - began if waits_for_others or step.action in ("close", "suspend") else 0
+        seconds = time.monotonic() - began if waits_for_others or step.action in TIMED else 0
         return replace(result, seconds=seconds, is_served=is_served)
 
     # --- What the keepers have
@@ -284,9 +293,9 @@ class _Runner:
         """Counts what a phone lacks although a keeper that is awake has it."""
         return grade_messages(self.ask(member.name, "stored"), self.stored_at(member))
 
-    def do_set(self, member: Member, key: str, stores: int | None, timeout: float) -> None:
+    def do_set(self, member: Member, key: str, stores: int | None, timeout: float, size: int = 0) -> None:
         self.written[key] = self.written.get(key, 0) + 1
-        self.ask(member.name, "set", key=key, version=self.written[key], stores=stores, timeout=timeout)
+        self.ask(member.name, "set", key=key, version=self.written[key], size=size, stores=stores, timeout=timeout)
         if stores or member.is_keeper:
             self.stored_keys.add(key)
 
@@ -311,6 +320,75 @@ class _Runner:
         may_lack_rest = has_lagged or member.name not in self.synced
         is_cut_short = may_lack_rest and member.name not in self.running
         return grade_history(labels, self.all_published(), missed, is_cut_short)
+
+    # --- Weak links
+
+    def set_outage(self, is_cut: bool) -> None:
+        self.is_link_steady = False
+        namespaces = [namespace for namespace, _ in self.hosts.values()]
+        processes.set_outage(namespaces, self.hosts[self.weak_member][1], is_cut)
+
+    def undelivered(self) -> tuple[int, int]:
+        """Over all subscribers, how many messages have not come yet, and how many were reported as missed."""
+        total_absent = total_missed = 0
+        for name in self.story.members:
+            received, missed = self.ask(name, "read_so_far")
+            expected = len(self.all_published()) - len(self.published[name])
+            total_absent += max(0, expected - received - missed)
+            total_missed += missed
+        return total_absent, total_missed
+
+    def do_narrow_link(self, member: Member, rate: int, queue: float) -> None:
+        self.weak_member = member.name
+        processes.narrow_link(self.hosts[member.name][0], rate, queue)
+
+    def do_cut_link(self, member: Member) -> None:
+        self.set_outage(is_cut=True)
+
+    def do_restore_link(self, member: Member) -> None:
+        self.set_outage(is_cut=False)
+
+    def do_subscribe(self, member: Member) -> None:
+        self.ask(member.name, "subscribe")
+
+    def do_await_delivery(self, member: Member, timeout: float, works_for: float = 1, fails_for: float = 0) -> Result:
+        """Waits for every subscriber. Meanwhile, the weak link works and fails in turns, for so many seconds each."""
+        began = time.monotonic()
+        is_cut = False
+        absent, missed = self.undelivered()
+        while absent and (elapsed := time.monotonic() - began) < timeout:
+            should_be_cut = elapsed % (works_for + fails_for) >= works_for
+            if should_be_cut != is_cut:
+                is_cut = should_be_cut
+                self.set_outage(is_cut)
+            time.sleep(0.25)
+            absent, missed = self.undelivered()
+        if is_cut:
+            self.set_outage(is_cut=False)
+
+        newly_missed = missed - self.missed
+        self.missed = missed
+        return judging.grade_delivery(absent, newly_missed, self.is_link_steady)
+
+    def do_request_together(self, member: Member, count: int, size: int, timeout: float) -> Result:
+        node_id = self.addresses[self.running_servers()[0].name]["node_id"]
+        errors = self.ask(member.name, "request_together", node_id=node_id, count=count, size=size, timeout=timeout)
+        return judging.grade_requests(errors)
+
+    def do_sync_in_background(self, member: Member, count: int, seconds: float, pause: float) -> Result:
+        """Repeats a short sync until the member and the keeper have the same messages. The pause empties the link's queues."""
+        for number in range(1, count + 1):
+            time.sleep(pause)
+            self.ask(member.name, "sync", timeout=seconds)
+            absent = set(self.ask(member.name, "stored")) ^ self.stored_at(member)
+            if not absent:
+                return Result(detail=f"{number} syncs")
+        return judging.grade_background_syncs(len(absent))
+
+    def do_count_carried_bytes(self, member: Member) -> Result:
+        before = self.carried
+        self.carried = costs.carried_bytes(self.processes[member.name].id)
+        return Result(cost=Cost(self.carried - before, costs.CARRIED_NOISE))
 
     # --- Disks
 

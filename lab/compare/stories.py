@@ -65,12 +65,16 @@ class Story:
     #: Each chapter but the first begins with an event or with the recovery from one.
     chapters: list[list[Step]] = field(default_factory=list)
     events: list[str] = field(default_factory=list)
+    #: Describes the phone's link, if that link is weak.
+    weak_link: str = ""
 
     def with_role(self, role: Role) -> list[Member]:
         return [member for member in self.members.values() if member.role == role]
 
     def __str__(self) -> str:
         network = f"{'a' if self.has_dht else 'no'} DHT, {self.delay_ms} ms, {self.mbit} Mbit/s"
+        if self.weak_link:
+            network += f", the phone at {self.weak_link}"
         return f"{', '.join(self.members)}; {network}; {', '.join(self.events)}"
 
 
