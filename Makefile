@@ -141,11 +141,11 @@ simulate: ## Whole nodes in virtual time, with faults by a seed, checked against
 	@$(BUILD) $(OPTIMIZED) --bin dtt-lab-delivery
 	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000) $(if $(WITH),--with $(WITH))
 
-compare: ## Today's Python package beside the last release, in stories drawn by a seed: SEEDS=0..100 AGAINST=last NEW=today (root)
-	@tools/need cargo cc git ip nft python3 unshare
+compare: ## Today's Python package beside the last release, in stories drawn by a seed: SEEDS=0..100 AGAINST=last NEW=today WITH=weak (root)
+	@tools/need cargo cc git ip nft python3 tc unshare
 	@$(BUILD) --workspace --bin dtt-lab-net
 	@$(BUILD) --lib
-	@tools/lab/compare $(or $(NEW),today) $(or $(AGAINST),last) $(if $(SEEDS),--seeds $(SEEDS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(RUNS),--runs $(RUNS))
+	@tools/lab/compare $(or $(NEW),today) $(or $(AGAINST),last) $(if $(SEEDS),--seeds $(SEEDS)) $(if $(WITH),--with $(WITH)) $(if $(JOBS),--jobs $(JOBS)) $(if $(RUNS),--runs $(RUNS))
 
 RULES = dtt
 
@@ -201,7 +201,7 @@ soak: ## Soak tests: minutes of fuzzing and random C calls, a thousand cycles, t
 
 NAME = rivals
 
-bench: ## One benchmark: NAME=rivals (root, 50 min), local, values, fleet, mqtt, backup, sessions, web or size. NAME=help describes them
+bench: ## One benchmark: NAME=rivals (root, 50 min), local, weak, values, fleet, mqtt, backup, sessions, web or size. NAME=help describes them
 	@PROFILE="$(PROFILE)" tools/lab/bench $(NAME)
 
 ##@ Packages
