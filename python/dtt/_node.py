@@ -21,9 +21,10 @@ from dtt._config import node_config
 from dtt._dtt import NodeId, SecretKey, Ticket, TopicId
 from dtt._errors import ClosedError, DttError
 from dtt._events import Subscription
+from dtt._joining import Arguments, JoinOptions
 from dtt._options import NodeConfig, NodeOptions
 from dtt._stats import NodeStats
-from dtt._topic import Arguments, Joining, JoinOptions, Topic
+from dtt._topic import Joining, Topic
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack

@@ -25,11 +25,12 @@ from dtt._blocks import Join
 from dtt._checks import Bytes, Content, Duration, count, path_of, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
+from dtt._joining import Arguments, JoinOptions
 from dtt._members import Member, id_of
 from dtt._node import BaseNode, SyncReport
 from dtt._requests import MemberResponse
 from dtt._stats import DhtHealth, NodeStats
-from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, _Node, message_id, parts, read_limit, write_limits
+from dtt._topic import BaseTopic, MessageId, _Node, message_id, parts, read_limit, write_limits
 from dtt._values import Value
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from conftest import PATIENCE, eventually
 
 import dtt
 from dtt import cli
-from dtt.cli._shared import _options
+from dtt.cli._shared import _key_file
 from dtt.cli._shared._control import client, record
 
 #: The commands that can go through a holder.
@@ -36,7 +36,7 @@ def one_way(reason: str) -> Callable[[Test], Test]:
 def is_held(path: Path) -> bool:
     """Whether a holder of this key or log takes jobs."""
     with contextlib.suppress(OSError, dtt.InvalidArgumentError):
-        is_key = path.stat().st_size == _options.KEY_BYTES
+        is_key = path.stat().st_size == _key_file.KEY_BYTES
         subject = key_subject(path) if is_key else record.Subject.of_log(path)
         if (connection := client.connect(subject)) is not None:
             return bool(connection.ask("status")["topics"])
@@ -44,7 +44,7 @@ def is_held(path: Path) -> bool:
 
 
 def key_subject(path: Path) -> record.Subject:
-    return record.Subject.of_key(_options.existing_key(str(path)).id, str(path))
+    return record.Subject.of_key(_key_file.existing_key(str(path)).id, str(path))
 
 
 class ThroughHolder(subprocess.Popen[bytes]):

@@ -27,7 +27,7 @@ from test_cli_scripts import BINARY, PATIENT, Shell, announced, contents, ended,
 import dtt
 from dtt import blocking, cli
 from dtt.cli._scripts import _members, _pub, _sub
-from dtt.cli._shared import _health, _job, _offline, _options
+from dtt.cli._shared import _health, _job, _key_file, _offline
 from dtt.cli._shared._control import client, record, server, wire
 
 #: These tests start their holders by themselves.
@@ -367,7 +367,7 @@ def test_a_tickets_addresses_reach_the_holder(shell: Shell, tmp_path: Path) -> N
 def test_a_topic_that_has_removed_the_holder_refuses_a_job(shell: Shell, tmp_path: Path) -> None:
     owner = shell.stack.enter_context(blocking.Node(shell.testnet.node_config(secret_key=dtt.SecretKey.generate())))
     topic, key = owner.create_topic(log=tmp_path / "owner"), ("--key-file", tmp_path / "key")
-    topic.grant(member := _options.key(str(tmp_path / "key")).id, "writer")
+    topic.grant(member := _key_file.key(str(tmp_path / "key")).id, "writer")
     shell.ticket_file.write_text(str(topic.ticket(addresses=True)))
     (tmp_path / "other").write_text(str(dtt.Ticket.create()))
     # The second keeper cannot even join the topic.
@@ -399,7 +399,7 @@ def test_a_holder_in_a_sandbox_is_reached(shell: Shell, tmp_path: Path, sandbox:
     for name in "etc", "volume", "data", "tmp":
         (base / name).mkdir(parents=True)
     key, log, heard = base / "etc/key", ("--log", base / "volume/messages"), messages(shell.member())
-    _options.key(str(key))
+    _key_file.key(str(key))
     script = f'cd "$0" && folder=volume && {SANDBOXES[sandbox]} && TMPDIR="$PWD/tmp" exec "$@" --dir $folder'
     shell.prefix = ["unshare", "-m", "sh", "-c", script, str(base)]
     keeper = shell.start("keep", "--key-file", key, shell.ticket_file)

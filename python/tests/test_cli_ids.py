@@ -12,7 +12,7 @@ from test_cli_scripts import PATIENT, Shell, ended
 
 import dtt
 from dtt import blocking, cli
-from dtt.cli._shared import _ids, _options
+from dtt.cli._shared import _ids, _key_file
 
 
 def keys(count: int) -> list[dtt.NodeId]:
@@ -56,7 +56,7 @@ def test_the_checksum_catches_each_typing_error(tmp_path: Path, capsys: pytest.C
 
 
 def test_a_long_list_is_checked_whole_before_any_change(shell: Shell, tmp_path: Path) -> None:
-    owner = _options.key(str(tmp_path / "owner")).id
+    owner = _key_file.key(str(tmp_path / "owner")).id
     shell.ticket_file.write_text(str(dtt.Ticket.managed(owner)))
     common, fleet = ("--key-file", tmp_path / "owner", "--log", tmp_path / "log", "--wait", "0"), keys(1025)
 
@@ -101,7 +101,7 @@ def test_accept_waits_for_an_owner_that_comes_late(shell: Shell, tmp_path: Path)
 
 
 def test_a_new_writer_with_a_log_waits_for_the_list(shell: Shell, tmp_path: Path) -> None:
-    config, key = shell.testnet.node_config(secret_key=dtt.SecretKey.generate()), _options.key(str(tmp_path / "key"))
+    config, key = shell.testnet.node_config(secret_key=dtt.SecretKey.generate()), _key_file.key(str(tmp_path / "key"))
     with blocking.Node(config) as owner:
         topic = owner.create_topic(log=tmp_path / "owner")
         topic.grant(key.id, "writer")

@@ -11,7 +11,7 @@ import pytest
 import dtt
 from dtt import blocking, cli
 from dtt.cli._scripts import _access, _values
-from dtt.cli._shared import _content, _help, _offline, _options
+from dtt.cli._shared import _configs, _content, _help, _offline, _options
 from dtt.cli._shared._console import Terminal
 
 Capture = pytest.CaptureFixture[str]
@@ -82,7 +82,7 @@ def test_a_ticket_works_as_a_secret_with_a_warning(tmp_path: Path, capsys: Captu
 def test_a_variable_in_a_path_stays_with_a_warning(capsys: Capture) -> None:
     for path, warnings in ("$HOME/log", 2), ("${HOME}/log", 2), ("%APPDATA%/log", 2), ("US$/100%", 0):
         assert _options.file(path) == path
-        assert str(_options._with_options(dtt.NodeConfig(), f"log.path={path}").topics.log.path) == path
+        assert str(_configs._with_options(dtt.NodeConfig(), f"log.path={path}").topics.log.path) == path
         assert capsys.readouterr().err.count("is taken literally") == warnings
 
 

@@ -16,7 +16,7 @@ from test_cli_slips import keep_once
 
 import dtt
 from dtt import _wait, blocking, cli
-from dtt.cli._shared import _limits, _offline, _options, _saved_limits
+from dtt.cli._shared import _configs, _limits, _offline, _saved_limits
 
 ONE_WAY = "the keeper is the subject"
 HIGH = "log.keep=365d\nlog.size=1GiB\n"
@@ -34,7 +34,7 @@ def write_log(log: Path, limits: str = "", ticket: dtt.Ticket | None = None) -> 
 def in_force(folder: Path, given: str = "", other_commands_log: Path | None = None) -> str:
     (folder / "options").write_text(given)
     options = cli.parser().parse_args(["keep", "ticket", "--dir", str(folder), "--config", str(folder / "options")])
-    config = _options.network(options)
+    config = _configs.network(options)
 
     if other_commands_log is None:
         config = _limits.apply(_limits.choose(folder, options, config).known, config)

@@ -13,7 +13,7 @@ import pytest
 import dtt
 from dtt import cli
 from dtt.cli._chat import _chat, _messages, _typed
-from dtt.cli._shared import _options
+from dtt.cli._shared import _configs
 from dtt.cli._shared._printable import printable
 
 
@@ -25,9 +25,9 @@ def test_a_time_may_have_a_unit() -> None:
 def test_a_testnet_is_known_by_its_address() -> None:
     for bootstrap in ("127.0.0.1:7", "localhost:7", "127.0.0.1:7, localhost:8,", "127.0.0.1:7\n127.0.0.1:8\n"):
         options = cli.parser().parse_args(["chat", "x", "--no-state", "--bootstrap", bootstrap])
-        assert _options.node(options).relays == "disabled", bootstrap
+        assert _configs.node(options).relays == "disabled", bootstrap
     options = cli.parser().parse_args(["chat", "x", "--no-state", "--bootstrap", "localhost:7,router.example:8"])
-    assert _options.node(options).relays == "default"
+    assert _configs.node(options).relays == "default"
 
 
 def test_a_tilde_is_the_home_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -87,7 +87,7 @@ def test_the_environment_says_how_much_history_a_chat_shows(monkeypatch: pytest.
     assert options.history is None
     for text, history, age in (("", 20, 0), ("delivery.history=5,delivery.history_age=60s", 5, 60)):
         monkeypatch.setenv("DTT_CONFIG", text)
-        delivery = _options.node(options).topics.delivery
+        delivery = _configs.node(options).topics.delivery
         assert (delivery.history, delivery.history_age) == (history, age)
 
 

@@ -26,7 +26,7 @@ from test_cli import DTT, free_port, here
 import dtt
 from dtt import blocking, cli
 from dtt.cli._scripts import _log, _reply, _sub
-from dtt.cli._shared import _content, _options
+from dtt.cli._shared import _configs, _content
 
 BINARY = bytes(range(256))
 PATIENT = ("--wait", str(PATIENCE))
@@ -431,12 +431,12 @@ def test_options_may_have_comments_quotes_and_capitals(tmp_path: Path, monkeypat
     for arguments, environment in ((["--config", str(tmp_path / "options")], ""), ([], text)):
         monkeypatch.setenv("DTT_CONFIG", environment)
         monkeypatch.delenv("DTT_BOOTSTRAP", raising=False)
-        config = _options.node(cli.parser().parse_args(["sub", "x", *arguments]))
+        config = _configs.node(cli.parser().parse_args(["sub", "x", *arguments]))
         assert (config.lan, config.port_mapping, config.relays, config.state_dir) == (False, False, "disabled", "TRUE")
         assert (config.topics.dht.bootstrap, config.topics.log.path) == (("127.0.0.1:1", "127.0.0.1:2"), "ann's #1")
     monkeypatch.setenv("DTT_CONFIG", "state_dir=/a#b/it's")
     options = cli.parser().parse_args(["sub", "x", "--config", str(tmp_path / "options")])
-    assert _options.node(options).state_dir == "/a#b/it's"
+    assert _configs.node(options).state_dir == "/a#b/it's"
 
 
 def test_an_option_file_is_not_misread_in_silence(
@@ -444,7 +444,7 @@ def test_an_option_file_is_not_misread_in_silence(
 ) -> None:
     def read(text: str) -> dtt.NodeConfig:
         (tmp_path / "options").write_text(text, encoding="utf-16")
-        return _options.node(cli.parser().parse_args(["sub", "x", "--config", str(tmp_path / "options")]))
+        return _configs.node(cli.parser().parse_args(["sub", "x", "--config", str(tmp_path / "options")]))
 
     monkeypatch.setenv("HOME", str(tmp_path))
     config = read("log.path = ~/log\r\nRelays = none\r\nlog.size = 1GiB")

@@ -17,7 +17,7 @@ from test_cli_scripts import PATIENT, Shell, contents, ended
 import dtt
 from dtt import cli
 from dtt.cli._network import _peek
-from dtt.cli._shared import _limits, _options
+from dtt.cli._shared import _configs, _limits, _options
 
 RELAY = "http://127.0.0.1:1/?token=sesame"
 
@@ -78,7 +78,7 @@ def test_which_limits_are_in_force(
     monkeypatch.setenv("DTT_CONFIG", variable)
 
     options = cli.parser().parse_args(["keep", "ticket", "--dir", str(tmp_path), "--config", str(tmp_path / "options")])
-    config = _options.network(options)
+    config = _configs.network(options)
     config = _limits.apply(_limits.choose(tmp_path, options, config).known, config)
 
     keep, size = in_force.split()

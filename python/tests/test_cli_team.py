@@ -16,7 +16,7 @@ from test_cli_scripts import PATIENT, Shell, announced
 import dtt
 from dtt import blocking, cli
 from dtt.cli._scripts import _access
-from dtt.cli._shared import _options
+from dtt.cli._shared import _key_file
 from dtt.cli._shared._console import Terminal
 from dtt.cli._shared._job import Host
 
@@ -40,7 +40,7 @@ class Team:
         assert keeper.wait(PATIENCE) == 0
 
     def id(self, who: str) -> dtt.NodeId:
-        return _options.key(str(self.folder / who)).id
+        return _key_file.key(str(self.folder / who)).id
 
     def run(self, who: str, command: str, *arguments: str | Path) -> tuple[int, str, str]:
         """Unlike the shell's call, it lets a command print a ticket."""
@@ -117,7 +117,7 @@ def test_a_name_removes_only_the_one_member_that_has_it(testnet: dtt.Testnet, tm
 def test_a_name_is_looked_up_in_the_owners_list(shell: Shell, tmp_path: Path) -> None:
     owner, member = (shell.testnet.node_config(secret_key=dtt.SecretKey.generate()) for _ in range(2))
     old, new = (dtt.SecretKey.generate().id for _ in range(2))
-    admin = _options.key(str(tmp_path / "admin")).id
+    admin = _key_file.key(str(tmp_path / "admin")).id
     files = ("--key-file", tmp_path / "admin", "--log", tmp_path / "admin.log", *PATIENT)
     with blocking.Node(owner) as server, blocking.Node(member) as desk:
         topic = server.create_topic(log=tmp_path / "owner")
@@ -186,7 +186,7 @@ def test_remove_says_what_stays_and_collect_takes_the_rest(team: Team) -> None:
 
 @one_way("it starts its commands by itself")
 def test_a_removal_holds_for_every_command_of_the_user(shell: Shell, tmp_path: Path) -> None:
-    owner, member, lost = (_options.key(str(tmp_path / who)).id for who in ("owner", "member", "lost"))
+    owner, member, lost = (_key_file.key(str(tmp_path / who)).id for who in ("owner", "member", "lost"))
     shell.ticket_file.write_text(str(dtt.Ticket.managed(owner)))
 
     def run(who: str, *words: str) -> subprocess.CompletedProcess[str]:

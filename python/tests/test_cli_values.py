@@ -17,7 +17,7 @@ from test_cli_scripts import BINARY, PATIENT, Shell, ended
 
 import dtt
 from dtt import cli
-from dtt.cli._shared import _options
+from dtt.cli._shared import _key_file, _options
 
 STEERING = "a\x1b[2J\tb\nc/temp"
 
@@ -133,7 +133,7 @@ def test_watches_and_writes_go_through_the_holder_of_a_key(shell: Shell, tmp_pat
     assert shell.run("delete", "a", *key, *PATIENT) == (0, b"", "")
     assert [holder.stdout.readline() for _ in range(3)] == [b"b\tshared\n", b"c\n", b"a\n"]
     deleted = json.loads(shared.stdout.readline())
-    assert (deleted["event"], deleted["author"]) == ("deleted", str(_options.key(str(tmp_path / "key")).id))
+    assert (deleted["event"], deleted["author"]) == ("deleted", str(_key_file.key(str(tmp_path / "key")).id))
     shared.stdout.close()
     assert shared.wait(PATIENCE) == cli.BROKEN_PIPE
     holder.send_signal(signal.SIGTERM)

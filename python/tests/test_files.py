@@ -17,7 +17,7 @@ import pytest
 import dtt
 from dtt import cli
 from dtt.cli._chat import _input
-from dtt.cli._shared import _files, _options
+from dtt.cli._shared import _configs, _files, _key_file, _options
 
 KEY = bytes(range(32))
 TICKET = str(dtt.Ticket.create("Book club"))
@@ -59,7 +59,7 @@ def test_a_ticket_is_read_however_it_was_saved(saved: Path) -> None:
 
 
 def test_a_key_is_read_as_digits_too(saved: Path) -> None:
-    assert _options.key(save(saved, KEY.hex())).to_bytes() == KEY
+    assert _key_file.key(save(saved, KEY.hex())).to_bytes() == KEY
 
 
 def test_options_are_read_from_the_text_of_a_file(saved: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,7 +67,7 @@ def test_options_are_read_from_the_text_of_a_file(saved: Path, monkeypatch: pyte
     text = _files.text(saved.read_bytes())
     for line_end in ("\n", "\r\n", ",\n", ","):
         monkeypatch.setenv("DTT_CONFIG", f"\ufeff{text}".replace("\n", line_end))
-        topics = _options.topics(cli.parser().parse_args(["peek", "x"]))
+        topics = _configs.topics(cli.parser().parse_args(["peek", "x"]))
         assert (topics.event_capacity, topics.dht.retries) == (5, 7)
 
 
@@ -138,7 +138,7 @@ def test_a_key_file_that_holds_no_key_says_so(tmp_path: Path) -> None:
     ):
         path.write_bytes(content)
         with pytest.raises(dtt.InvalidArgumentError) as error:
-            _options.key(str(path))
+            _key_file.key(str(path))
         assert str(error.value) == f"--key-file {path}: {told}" or told == "63 bytes are given"
         assert told in str(error.value)
         assert path.read_bytes() == content
@@ -153,16 +153,16 @@ def test_a_key_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
     resource.setrlimit(resource.RLIMIT_FSIZE, (10, limits[1]))
     try:
         with pytest.raises(OSError, match=f"--key-file {path}: File too large"):
-            _options.key(str(path))
+            _key_file.key(str(path))
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert list(folder.iterdir()) == []
     link = tmp_path / "link"
     link.symlink_to(path)
-    made = _options.key(str(link))
+    made = _key_file.key(str(link))
     assert (list(folder.iterdir()), path.read_bytes()) == ([path], made.to_bytes())
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
-    assert _options.key(str(link)).to_bytes() == made.to_bytes()
+    assert _key_file.key(str(link)).to_bytes() == made.to_bytes()
 
 
 @pytest.mark.parametrize("has_links", [True, False])
@@ -186,7 +186,7 @@ def test_a_user_without_a_home_can_chat(monkeypatch: pytest.MonkeyPatch, capsys:
     monkeypatch.delenv("HOME", raising=False)
     monkeypatch.delenv("XDG_STATE_HOME", raising=False)
     options = cli.parser().parse_args(["chat", "x", "--bootstrap", "127.0.0.1:1"])
-    assert _options.node(options).state_dir is None
+    assert _configs.node(options).state_dir is None
     assert "is not remembered: this user has no home directory; HOME or XDG_STATE_HOME" in capsys.readouterr().err
 
 

@@ -13,7 +13,7 @@ from conftest import PATIENCE, eventually
 
 import dtt
 from dtt import cli
-from dtt.cli._shared import _options
+from dtt.cli._shared import _configs
 
 #: A chat with a secret: one without is warned.
 TICKET = str(dtt.Ticket.create())
@@ -73,7 +73,7 @@ def test_what_a_chat_uses_can_be_chosen(tmp_path: Path, monkeypatch: pytest.Monk
 
     def config(*options: str, **environment: str) -> dtt.NodeConfig:
         monkeypatch.setenv("DTT_CONFIG", environment.get("DTT_CONFIG", ""))
-        return _options.node(cli.parser().parse_args(["chat", "x", *options]))
+        return _configs.node(cli.parser().parse_args(["chat", "x", *options]))
 
     usual = config()
     assert (usual.lan, usual.relays, usual.address_lookups) == (True, "default", "default")

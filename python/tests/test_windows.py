@@ -20,7 +20,7 @@ import dtt
 from dtt import blocking
 from dtt.cli._chat import _messages
 from dtt.cli._scripts import _snapshot
-from dtt.cli._shared import _health, _offline, _options, _outbox, _state, _system
+from dtt.cli._shared import _health, _key_file, _offline, _outbox, _state, _system
 from dtt.cli._shared._control import client, record, server
 
 assert sys.platform == "win32"
@@ -124,8 +124,8 @@ def test_a_key_keeps_every_byte(tmp_path: Path) -> None:
     path = tmp_path / "key"
     # Among this many there are line feeds.
     for _ in range(20):
-        key = _options.key(str(path))
-        assert path.read_bytes() == key.to_bytes() == _options.key(str(path)).to_bytes()
+        key = _key_file.key(str(path))
+        assert path.read_bytes() == key.to_bytes() == _key_file.key(str(path)).to_bytes()
         path.unlink()
 
 

@@ -24,7 +24,7 @@ from dtt.cli._network._arguments import PEEK, PEEK_EXAMPLE, TESTNET, TESTNET_EXA
 from dtt.cli._scripts import _arguments as _script_arguments
 from dtt.cli._scripts import _identity
 from dtt.cli._scripts._identity import ID, ID_EXAMPLE, TICKET, TICKET_EXAMPLE, run_id, run_ticket
-from dtt.cli._shared import _diagnostics, _old, _options, _system, _warnings
+from dtt.cli._shared import _diagnostics, _notices, _old, _options, _system, _warnings
 from dtt.cli._shared._exit import (
     BROKEN_PIPE,
     HUNG_UP,
@@ -133,5 +133,5 @@ def main(arguments: Sequence[str] | None = None) -> int:
             # The reader of our output has ended, as `head` does. Python would report that again at its end.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return BROKEN_PIPE
-        _options.tell(str(error))
+        _notices.tell(str(error))
         return exit_code(error)

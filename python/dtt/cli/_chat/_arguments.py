@@ -6,7 +6,7 @@ import argparse
 import asyncio
 from typing import Any
 
-from dtt.cli._shared import _options
+from dtt.cli._shared import _configs, _options
 
 CHAT = """\
 Chat with the members of a topic, starting with its last messages. "/send PATH" sends a file, "/who" lists the members, and
@@ -26,7 +26,7 @@ def add_chat(commands: Any) -> None:
         "--history",
         metavar="COUNT",
         type=int,
-        help=f"how many earlier messages to show (default: delivery.history in $DTT_CONFIG, or {_options.HISTORY})",
+        help=f"how many earlier messages to show (default: delivery.history in $DTT_CONFIG, or {_configs.HISTORY})",
     )
     chat.add_argument(
         "--log",

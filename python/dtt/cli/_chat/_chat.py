@@ -21,7 +21,19 @@ from pathlib import Path
 import dtt
 from dtt.cli._chat import _chat_log, _input, _messages, _typed
 from dtt.cli._chat._roster import announcing, who
-from dtt.cli._shared import _health, _history, _isolation, _limits, _old, _options, _session, _streams, _system
+from dtt.cli._shared import (
+    _configs,
+    _health,
+    _history,
+    _isolation,
+    _limits,
+    _notices,
+    _old,
+    _options,
+    _session,
+    _streams,
+    _system,
+)
 from dtt.cli._shared._exit import HUNG_UP, NOBODY, TERMINATED
 from dtt.cli._shared._history import ChatEvent, Skipped
 from dtt.cli._shared._printable import printable
@@ -76,7 +88,7 @@ async def _chat(options: argparse.Namespace) -> int:
     started = datetime.now(timezone.utc)
     name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
-    config = _options.node(options, topic=name)
+    config = _configs.node(options, topic=name)
     config = _limits.restore_for_log(options.log or config.topics.log.path, options, config)
     node = dtt.Node(config)
     async with contextlib.AsyncExitStack() as stack:
@@ -88,7 +100,7 @@ async def _chat(options: argparse.Namespace) -> int:
         listed = nick.encode()[:NICK_BYTES].decode(errors="ignore")
         limits = _limits.given(options, config)
         topic, log = await _chat_log.join(
-            node, name, secret, options.history, options.log, _options.access_dir(options, name), listed, limits
+            node, name, secret, options.history, options.log, _configs.access_dir(options, name), listed, limits
         )
         await stack.enter_async_context(topic)
         stack.enter_context(holder.serving())
@@ -96,7 +108,7 @@ async def _chat(options: argparse.Namespace) -> int:
             # Only the first subscriber gets the events since the join, and a check of the topic's health subscribes too.
             topic._of_own()
         holder.offer(node, [_health.Served(_session.label(name), topic, log)])
-        earlier = _options.HISTORY if options.history is None else options.history
+        earlier = _configs.HISTORY if options.history is None else options.history
         events = _history.events(node.id, topic, earlier, started)
         if options.json:
             _isolation.log_reasons(topic)
@@ -432,7 +444,7 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
             continue
         if is_text and "\ufffd" in text:
             is_text = False
-            _options.tell("the input is not all UTF-8; what is not is sent as \ufffd")
+            _notices.tell("the input is not all UTF-8; what is not is sent as \ufffd")
         if wait is None and text.strip() == _typed.WHO:
             print(await _typed.who(topic), flush=True)
             continue
@@ -462,6 +474,6 @@ async def _linger(topic: dtt.Topic, last: dtt.MessageId) -> None:
     deadline = time.monotonic() + LINGER
     while not await topic.holders(last):
         if time.monotonic() > deadline:
-            _options.tell(f"no member has confirmed the last line within {LINGER} s; dtt pub fails in this case")
+            _notices.tell(f"no member has confirmed the last line within {LINGER} s; dtt pub fails in this case")
             return
         await asyncio.sleep(0.1)

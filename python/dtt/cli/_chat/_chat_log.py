@@ -8,7 +8,7 @@ import os
 from pathlib import Path
 
 import dtt
-from dtt.cli._shared import _files, _offline, _options, _state
+from dtt.cli._shared import _files, _notices, _offline, _state
 
 #: The log's name in its folder.
 NAME = "messages"
@@ -47,7 +47,7 @@ async def join(
     except (OSError, dtt.InvalidArgumentError) as error:
         if not isinstance(error, OSError) and not str(error).startswith("log.path: "):
             raise
-        _options.tell(f"this chat is not remembered: {str(error).removeprefix('log.path: ')} (--no-log)")
+        _notices.tell(f"this chat is not remembered: {str(error).removeprefix('log.path: ')} (--no-log)")
         return await join(None)
 
 
@@ -65,7 +65,7 @@ async def _default(state_dir: Path, name: str | dtt.Ticket, secret: bytes | None
             await merge(old, folder / NAME, ticket)
             copied.touch()
         except dtt.DttError as error:
-            _options.tell(f"earlier messages in {_files.shown(old)} are not read this time: {error}")
+            _notices.tell(f"earlier messages in {_files.shown(old)} are not read this time: {error}")
     return folder / NAME
 
 

@@ -16,7 +16,7 @@ from dtt import blocking
 from dtt.cli._keeper._contacts import saving
 from dtt.cli._keeper._contacts.recorder import Recorder
 from dtt.cli._keeper._tickets import Content, TicketFiles
-from dtt.cli._shared import _files, _health, _ids, _limits, _options, _session
+from dtt.cli._shared import _configs, _files, _health, _ids, _limits, _notices, _session
 from dtt.cli._shared._control.record import Subject
 from dtt.cli._shared._control.server import Holder
 from dtt.cli._shared._exit import REFUSED, Failed
@@ -46,12 +46,12 @@ def run(options: argparse.Namespace) -> int:
             url = stack.enter_context(server)
         keeper.start(files.read(), files.is_named)
         count = len(keeper.topics())
-        _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {keeper.node.id}")
+        _notices.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {keeper.node.id}")
         if url is not None:
-            _options.tell(f"serving /healthz and /metrics at {url}")
+            _notices.tell(f"serving /healthz and /metrics at {url}")
         if options.page:
-            _options.tell(f"serving the status page at {url}/")
-        _options.tell(f"the limits of each topic are {' and '.join(_limits.settings(keeper.node.config))}")
+            _notices.tell(f"serving the status page at {url}/")
+        _notices.tell(f"the limits of each topic are {' and '.join(_limits.settings(keeper.node.config))}")
         while keeper.report():
             time.sleep(POLL_INTERVAL)
             keeper.update(files.read())
@@ -163,7 +163,7 @@ class Keeper:
         before = self.topics()
         for name in self._entries.keys() - files.keys():
             del self._entries[name]
-            _options.tell(f"{_shown(name)}: the ticket is gone; its messages stay in the log")
+            _notices.tell(f"{_shown(name)}: the ticket is gone; its messages stay in the log")
             with contextlib.suppress(OSError):
                 (self._invitations / name).unlink()
         for name, content in files.items():
@@ -180,7 +180,7 @@ class Keeper:
             try:
                 before[id].close()
             except dtt.StorageError as error:
-                _options.tell(str(error))
+                _notices.tell(str(error))
 
     def topics(self) -> dict[dtt.TopicId, blocking.Topic]:
         """Several files may name one topic."""
@@ -207,7 +207,7 @@ class Keeper:
             if time.monotonic() - entry.tried_at < _health.LISTING_TIME and _health.NOT_LISTED in trouble:
                 continue
             if trouble != entry.told:
-                _options.tell(f"{_shown(name)}: {'; '.join(trouble) or 'ok again'}")
+                _notices.tell(f"{_shown(name)}: {'; '.join(trouble) or 'ok again'}")
                 entry.told = trouble
         return not (refusals and all(refusals))
 
@@ -234,7 +234,7 @@ class Keeper:
         entry.ticket, entry.tried_at = ticket, time.monotonic()
         entry.topic = entry.join_error = entry.invitation = None
         try:
-            nick, shared = self._options.nick, _options.access_dir(self._options, ticket)
+            nick, shared = self._options.nick, _configs.access_dir(self._options, ticket)
             # In the node's options, a default limit would count as unset, and yield to a higher one in the log.
             limits = ",".join(_limits.settings(self.node.config))
             entry.topic = topic = _session.join(
@@ -295,7 +295,7 @@ def _shown(text: str) -> str:
 def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:
     # Invitations name the node by its id, so the key has to outlive a restart.
     options.key_file = options.key_file or str(folder / "key")
-    config = _options.node(options, state_dir=folder / "state")
+    config = _configs.node(options, state_dir=folder / "state")
     _session.require_v2(options, config)
     if options.port is None:
         return config

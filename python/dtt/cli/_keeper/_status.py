@@ -8,7 +8,7 @@ from typing import Any
 
 import dtt
 from dtt.cli._keeper._contacts import listing
-from dtt.cli._shared import _amounts, _content, _files, _limits, _options, _session
+from dtt.cli._shared import _amounts, _content, _files, _key_file, _limits, _session
 from dtt.cli._shared._control import client, record, wire
 from dtt.cli._shared._exit import NOBODY, TROUBLE, Failed
 from dtt.cli._shared._health import Health
@@ -22,7 +22,7 @@ def run(options: argparse.Namespace) -> int:
 
     _session.exit_on_signals()
     if options.key_file is not None:
-        subject = record.Subject.of_key(_options.existing_key(options.key_file).id, options.key_file)
+        subject = record.Subject.of_key(_key_file.existing_key(options.key_file).id, options.key_file)
     else:
         subject = record.Subject.of_log(options.log if options.dir is None else Path(options.dir, _limits.LOG))
 

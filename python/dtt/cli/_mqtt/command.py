@@ -22,7 +22,7 @@ from dtt.cli._mqtt.site import Site, Stopped
 from dtt.cli._mqtt.state import State
 from dtt.cli._mqtt.table import Table
 from dtt.cli._mqtt.throttle import Warnings
-from dtt.cli._shared import _health, _job, _limits, _options, _signals
+from dtt.cli._shared import _health, _job, _limits, _notices, _options, _signals
 from dtt.cli._shared._exit import REFUSED, Failed
 
 
@@ -49,7 +49,7 @@ def run(options: argparse.Namespace) -> int:
         state = State(keeper.folder / _limits.BRIDGE_STATE, str(topic.id)[:16], given.outbound, given.prefix, warnings)
         stack.callback(state.close)
 
-        _options.tell(f"bridging as {keeper.node.id}, with {' and '.join(_limits.settings(keeper.node.config))}")
+        _notices.tell(f"bridging as {keeper.node.id}, with {' and '.join(_limits.settings(keeper.node.config))}")
         site = Site(keeper.node, topic, given, state, warnings, Table(topic, given.prefix, state, warnings))
         keeper.holder.further_status = site.status
         broker = stack.enter_context(_bridging(site, failures.put))
@@ -64,7 +64,7 @@ def run(options: argparse.Namespace) -> int:
             keeper.problem = broker.problem
             keeper.update(tickets)
             if keeper.status == presence.ONLINE and earlier != presence.ONLINE:
-                _options.tell(f"connected to {given.url}")
+                _notices.tell(f"connected to {given.url}")
 
             state.save_notes()
             warnings.flush()

@@ -8,7 +8,7 @@ import time
 from collections import defaultdict
 from dataclasses import dataclass
 
-from dtt.cli._shared import _options
+from dtt.cli._shared import _notices
 from dtt.cli._shared._printable import printable
 
 #: The least time between two lines of one kind, in seconds.
@@ -66,6 +66,6 @@ class Warnings:
             for kind, tally in self._tallies.items():
                 if tally.count and now - tally.printed_at >= interval:
                     others = f" (and {tally.count - 1} more)" if tally.count > 1 else ""
-                    _options.tell(f"{kind}: {printable(tally.detail)}{others}")
+                    _notices.tell(f"{kind}: {printable(tally.detail)}{others}")
                     tally.count = 0
                     tally.printed_at = now

@@ -8,7 +8,7 @@ import json
 
 import dtt
 from dtt import _dtt, _wait
-from dtt.cli._shared import _offline, _options
+from dtt.cli._shared import _configs, _offline
 from dtt.cli._shared._printable import printable
 
 MARKS = {True: "ok", False: "FAIL", None: "-"}
@@ -19,7 +19,7 @@ NEXT_STEP = "If members still do not meet, run both with -v, and compare their t
 
 def run(options: argparse.Namespace) -> int:
     """Prints each check. Returns 0 if a node could find others through the DHT, or is to do without it."""
-    config = _options.network(options)
+    config = _configs.network(options)
     if options.no_internet:
         config = _offline.without_internet(config)
 

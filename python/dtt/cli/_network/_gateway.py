@@ -14,7 +14,7 @@ from typing import TypeVar
 
 import dtt
 from dtt import _dtt, _wait
-from dtt.cli._shared import _options, _session
+from dtt.cli._shared import _configs, _session
 from dtt.cli._shared._exit import Failed
 
 try:
@@ -173,7 +173,7 @@ async def _add_headers(_: web.Request, response: web.StreamResponse) -> None:
 
 
 async def _serve(options: argparse.Namespace) -> None:
-    gateway = Gateway(_options.topics(options).dht, options.rate, options.behind_proxy)
+    gateway = Gateway(_configs.topics(options).dht, options.rate, options.behind_proxy)
     runner = web.AppRunner(gateway.application(), access_log=None, handler_cancellation=True, shutdown_timeout=1)
     await runner.setup()
     try:

@@ -15,7 +15,7 @@ from typing import Any
 
 import dtt
 from dtt import _wait, blocking
-from dtt.cli._shared import _content, _ids, _job, _options, _session, _system
+from dtt.cli._shared import _content, _ids, _job, _key_file, _options, _session, _system
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, REFUSED, Failed
 from dtt.cli._shared._job import Host, Job, Turns, patiently
@@ -30,7 +30,7 @@ MAX_GRANT, MAX_KEYS = 256, 1024
 def run(options: argparse.Namespace) -> int:
     """Runs one of them."""
     if options.command == "create":
-        print(dtt.Ticket.managed(_options.key(options.key_file).id, options.name))
+        print(dtt.Ticket.managed(_key_file.key(options.key_file).id, options.name))
         return 0
     keys, handle = _keys(options), _handle(options)
     keepers = [_ids.named("--from", keeper) for keeper in getattr(options, "keepers", ())]

@@ -8,7 +8,7 @@ import sys
 from typing import Any
 
 import dtt
-from dtt.cli._shared import _ids, _options
+from dtt.cli._shared import _ids, _key_file, _notices, _options
 
 TICKET = """\
 Print the ticket of a new topic. Keep it secret: whoever has it can join. With --secret-file, print the ticket of the topic with
@@ -47,7 +47,7 @@ def run_ticket(options: argparse.Namespace) -> int:
     elif options.name is None:
         raise dtt.InvalidArgumentError("--secret-file: NAME is needed as well")
     else:
-        _options.tell_hidden("NAME", options.name)
+        _notices.tell_hidden("NAME", options.name)
         ticket = dtt.Ticket.from_secret(options.name, secret)
     print(json.dumps({"ticket": str(ticket)}) if options.json else ticket)
     return 0
@@ -57,7 +57,7 @@ def run_id(options: argparse.Namespace) -> int:
     if options.topic is not None:
         what, value = "topic", str(dtt.TopicId(options.topic))
     else:
-        key = _options.key(options.key_file).id
+        key = _key_file.key(options.key_file).id
         what, value = "id", _ids.with_checksum(key) if options.checksum else str(key)
     print(json.dumps({what: value}) if options.json else value)
     return 0

@@ -16,7 +16,7 @@ import dtt
 from dtt import _wait, blocking
 from dtt.cli._chat import _chat_log
 from dtt.cli._scripts import _cursor, _snapshot
-from dtt.cli._shared import _amounts, _content, _files, _limits, _offline, _options, _session, _system
+from dtt.cli._shared import _amounts, _content, _files, _limits, _notices, _offline, _options, _session, _system
 from dtt.cli._shared._exit import MISSING, Failed
 
 
@@ -87,7 +87,7 @@ def _print(found: LogCheck, stats: dtt.TopicStats, as_json: bool, may_wait: bool
         print(f"messages: {found.messages}, bytes: {found.bytes}, missing: {found.missing}{values}", flush=True)
         if may_wait and stats.unconfirmed_messages:
             # Scripts compare the line above, so the output gets no further text.
-            _options.tell(_amounts.backlog(stats))
+            _notices.tell(_amounts.backlog(stats))
 
 
 def _has_access_list(topic: blocking.Topic) -> bool:
@@ -128,7 +128,7 @@ def _report_unreadable(target: Path, log: Path, pages: int) -> None:
     if target.exists() and target.stat().st_size > 0:
         remedy = "try again, or give --to a new name to save what can be read"
         raise OSError(f"{problem}, so {_files.shown(target)} is not replaced; {remedy}")
-    _options.tell(f"{problem}, so the backup may lack messages; run dtt log check on the backup")
+    _notices.tell(f"{problem}, so the backup may lack messages; run dtt log check on the backup")
 
 
 @contextlib.contextmanager
@@ -153,7 +153,7 @@ def _opened(
                 _snapshot.copy(old, Path(folder, old.parent.name))
                 asyncio.run(_chat_log.merge(Path(folder, old.parent.name), copy, ticket))
             except (dtt.DttError, OSError) as error:
-                _options.tell(f"earlier messages in {_files.shown(old)} are not read: {error}")
+                _notices.tell(f"earlier messages in {_files.shown(old)} are not read: {error}")
         try:
             opened = _session.join(node, ticket, None, log=copy)
         except OSError as error:

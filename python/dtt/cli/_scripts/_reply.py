@@ -15,7 +15,7 @@ from typing import IO
 
 import dtt
 from dtt import _requests
-from dtt.cli._shared import _files, _options, _session, _streams, _system
+from dtt.cli._shared import _files, _notices, _session, _streams, _system
 
 _READ = 1 << 16
 
@@ -34,7 +34,7 @@ def run(options: argparse.Namespace) -> int:
     with contextlib.closing(program), target.hold(nick=options.nick, on_request=program.answer) as (topic, share):
         try:
             share(None)
-            _options.tell(f"answering as {target.key}")
+            _notices.tell(f"answering as {target.key}")
             while target.is_managed:
                 # It raises when this node is removed.
                 topic.access_after(topic.access().version)
@@ -64,7 +64,7 @@ class _Program:
             finally:
                 self._turns.release()
         except dtt.RefusedError as error:
-            _options.tell(f"request of {request.author.short()}: {error}")
+            _notices.tell(f"request of {request.author.short()}: {error}")
             raise
 
     def finish(self) -> None:
@@ -73,7 +73,7 @@ class _Program:
             self._is_closed = True
             count = len(self._running)
         if count:
-            _options.tell(f"stopping; waiting for running commands: {count}. A second signal kills them")
+            _notices.tell(f"stopping; waiting for running commands: {count}. A second signal kills them")
         while self._running:
             time.sleep(_requests.CANCEL_INTERVAL)
 

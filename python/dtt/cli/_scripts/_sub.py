@@ -17,7 +17,7 @@ from dtt import blocking
 from dtt.cli._scripts import _selection
 from dtt.cli._scripts._cursor import CursorFile
 from dtt.cli._scripts._selection import Omitted, Selection
-from dtt.cli._shared import _content, _history, _job, _options, _session, _signals, _since, _streams
+from dtt.cli._shared import _content, _history, _job, _notices, _session, _signals, _since, _streams
 from dtt.cli._shared._exit import MISSING, NOBODY, Failed
 
 #: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
@@ -40,7 +40,7 @@ def run(options: argparse.Namespace) -> int:
 
     future_warning = None if options.since is None else _since.future_warning(options.since)
     if future_warning is not None:
-        _options.tell(future_warning)
+        _notices.tell(future_warning)
 
     if log is None:
         _check_without_log(options, config.delivery)
@@ -59,7 +59,7 @@ def run(options: argparse.Namespace) -> int:
         after, selection, lags = _start_in_log(topic, options, config.delivery, saved)
         starts_later = future_warning is not None and selection.since is not None
         if saved is not None and starts_later:
-            _options.tell(
+            _notices.tell(
                 "--resume: no cursor is saved before a message is printed, so a corrected --since hides nothing"
             )
 
@@ -205,7 +205,7 @@ def _print(
                     saved.save(event.cursor)
             count, last, trailing_gaps = count + 1, time.monotonic(), []
         elif isinstance(event, dtt.Missed | dtt.Lagged):
-            _options.tell(_describe_gap(event, after, is_first))
+            _notices.tell(_describe_gap(event, after, is_first))
             if options.json:
                 _content.write_json(_content.event_as_json(event))
             code = MISSING

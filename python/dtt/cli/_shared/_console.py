@@ -7,7 +7,7 @@ import queue
 import threading
 from typing import Protocol
 
-from dtt.cli._shared import _content, _options, _streams
+from dtt.cli._shared import _content, _notices, _streams
 
 #: How long a read waits for the input, in seconds.
 READ_TIMEOUT = 0.1
@@ -76,7 +76,7 @@ class Terminal:
         print(line, flush=True)
 
     def tell(self, what: str) -> None:
-        _options.tell(what)
+        _notices.tell(what)
 
     def check_reader(self) -> None:
         _streams.check_reader()

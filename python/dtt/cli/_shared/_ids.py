@@ -8,7 +8,7 @@ import unicodedata
 from collections.abc import Iterator, Mapping
 
 import dtt
-from dtt.cli._shared import _files, _options, _system
+from dtt.cli._shared import _files, _notices, _options, _system
 
 #: How many characters of a wrong id an error shows.
 SHOWN = 80
@@ -55,7 +55,7 @@ def listed(
     for where, line in _lines(arguments, path):
         row = _row(line)
         if row.get("role") in skipped_roles:
-            _options.tell(f"{where} is skipped, since that key is listed as {row['role']}")
+            _notices.tell(f"{where} is skipped, since that key is listed as {row['role']}")
             continue
         for word in _words(str(row.get("id", line))):
             found.setdefault(named(where, word), where)

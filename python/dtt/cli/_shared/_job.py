@@ -12,8 +12,8 @@ from typing import Any, ClassVar, Protocol, TypeVar
 
 import dtt
 from dtt import _dtt, _wait, blocking
+from dtt._joining import Arguments
 from dtt._node import BaseNode
-from dtt._topic import Arguments
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, Failed
 from dtt.cli._shared._health import Echo

@@ -9,7 +9,7 @@ from typing import cast
 
 import dtt
 from dtt import _dtt, blocking
-from dtt.cli._shared import _files, _offline, _options, _saved_limits
+from dtt.cli._shared import _configs, _files, _notices, _offline, _saved_limits
 from dtt.cli._shared._saved_limits import KEYS, InLog, Limits, Line, setting
 
 #: The names of an option file, of the log, and of the folder of tickets to hand out, in the keeper's folder.
@@ -64,11 +64,11 @@ class Choice:
         self.known = limits = self._defaults | self.known
         for key, doubt in self._refusals.items():
             stays = f"{setting(key, limits[key])} stays in force" if key in limits else f"{key} stays unknown"
-            _options.tell(f"{stays}, since {doubt} does not lower a limit")
+            _notices.tell(f"{stays}, since {doubt} does not lower a limit")
 
         if unknown := [key for key in KEYS if key not in limits]:
             example = ",".join(setting(key, _DEFAULTS[key]) for key in unknown)
-            _options.tell(
+            _notices.tell(
                 f"the log {_files.shown(self._log)} has an unknown {' and '.join(unknown)}, so the highest possible "
                 "limit is used, and the log may grow; give the keeper its limits once, by --config, $DTT_CONFIG or "
                 f"the file {FILE} in its folder (the default is {example})"
@@ -91,7 +91,7 @@ class Choice:
         try:
             self.save_in_log(topic)
         except dtt.DttError as error:
-            _options.tell(f"the limits are not saved, so give them again next time: {error}")
+            _notices.tell(f"the limits are not saved, so give them again next time: {error}")
 
         if self._file is None or not self.known:
             return
@@ -101,13 +101,13 @@ class Choice:
             _saved_limits.note_edits(self._file, self._of_operator)
             _saved_limits.write_file(self._file, self.known)
         except OSError as error:
-            _options.tell(f"{shown} is not updated with the limits in force: {error.strerror}")
+            _notices.tell(f"{shown} is not updated with the limits in force: {error.strerror}")
 
         for key, spelling in self._overridden().items():
             remedy = (
                 f"write {setting(key, self.known[key])} there before you drop an option, copy the file or downgrade"
             )
-            _options.tell(f"{shown} still has {spelling}; {remedy}")
+            _notices.tell(f"{shown} still has {spelling}; {remedy}")
 
     def _overridden(self) -> dict[str, str]:
         lines = self._of_operator
@@ -130,7 +130,7 @@ class Choice:
             self._take_line(key, line, _files.shown(file))
 
         for mistake in mistakes:
-            _options.tell(mistake.reason)
+            _notices.tell(mistake.reason)
             self.problems.append(mistake.reason)
             self._mistaken.update(mistake.keys)
         for key in self._mistaken:
@@ -147,7 +147,7 @@ class Choice:
 
         doubt = None
         if line.ambiguity is not None:
-            _options.tell(f"{shown}: {line.ambiguity}")
+            _notices.tell(f"{shown}: {line.ambiguity}")
             doubt = "an ambiguous spelling"
         elif may_be_of_another_log:
             doubt = f"an unedited line of {shown}"
@@ -185,7 +185,7 @@ def choose(folder: Path, options: argparse.Namespace, config: dtt.NodeConfig) ->
 
 def _given_in(options: argparse.Namespace) -> dict[str, str]:
     """The last text of options that gives each limit."""
-    return {key: text for text in _options.texts(options).values() for key in _saved_limits.parse(text)}
+    return {key: text for text in _configs.texts(options).values() for key in _saved_limits.parse(text)}
 
 
 def given(options: argparse.Namespace, config: dtt.NodeConfig) -> str | None:
@@ -231,7 +231,7 @@ def report_deleted(name: str, topic: blocking.Topic, config: dtt.NodeConfig) -> 
 
     for count, limit in zip(counts, settings(config), strict=True):
         if count:
-            _options.tell(f"{name}: this start has deleted {count} message{'' if count == 1 else 's'} under {limit}")
+            _notices.tell(f"{name}: this start has deleted {count} message{'' if count == 1 else 's'} under {limit}")
 
 
 def settings(config: dtt.NodeConfig) -> list[str]:

@@ -1,16 +1,13 @@
-"""Options that several commands have."""
+"""Arguments that several commands have, and the files that they name."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import dataclasses
 import importlib
-import ipaddress
 import json
 import os
 import re
-import sys
 from collections.abc import Callable, Generator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -18,29 +15,13 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import dtt
 from dtt import _dtt
 from dtt._checks import seconds
-from dtt.cli._shared import _files, _help, _offline, _state, _system
+from dtt.cli._shared import _files, _help, _notices, _system
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    pass
 
 #: The libraries that draw. The commands also work without them.
 EXTRA = "the package with the extra [cli], or rich and prompt_toolkit,"
-
-#: A chat begins with this many earlier messages, unless --history or $DTT_CONFIG says otherwise.
-HISTORY = 20
-
-#: A bridge's default of ``delivery.gap_wait``, in seconds. A message that comes later is out of order, and a link that
-#: has just returned can stall for half a minute.
-BRIDGE_GAP_WAIT = 120
-
-#: A keeper's list of members takes its events in batches. A queue that filled up in between would slow the topic down.
-KEEPER_EVENT_CAPACITY = 65_536
-
-#: The commands that read or store messages. Any other one must confirm none: a publisher would take them for delivered.
-READERS = ("chat", "sub", "keep", "mqtt")
-
-#: The bytes of a node's secret key.
-KEY_BYTES = 32
 
 #: A file of more bytes is not taken for a ticket that was given as NAME.
 MAX_TICKET_FILE = 1 << 16
@@ -128,15 +109,17 @@ def section(parser: argparse.ArgumentParser, title: str) -> Any:
 
 def file(text: str) -> str:
     """A path. ``-`` is the standard input, and shells leave the ``~`` in ``--key-file=~/key`` to the program."""
-    _warn_of_variable(text)
+    warn_of_variable(text)
     if os.path.lexists(text):
         return text
     return _system.STDIN if text == "-" else os.path.expanduser(text)
 
 
-def _warn_of_variable(path: str) -> None:
+def warn_of_variable(path: str) -> None:
     if (found := re.search(r"(?:^|[/\\])(\$[A-Z_]+\b|\$\{\w+\}|%[A-Za-z_]+%)", path)) is not None:
-        tell(f"{_files.shown(path)}: {found[1]} is taken literally; write ~ for the home directory, or the whole path")
+        _notices.tell(
+            f"{_files.shown(path)}: {found[1]} is taken literally; write ~ for the home directory, or the whole path"
+        )
 
 
 def name(text: str) -> str:
@@ -211,7 +194,7 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
                 f"NAME: the file {path} holds a ticket, but as a name it means another topic, which anybody can join; "
                 f"write --ticket-file {path}"
             )
-        tell_hidden("NAME", options.name)
+        _notices.tell_hidden("NAME", options.name)
         return options.name, secret(options.secret_file) or b""
     else:
         found = options.name
@@ -234,7 +217,7 @@ def _holds_ticket(name: str) -> bool:
 
 def ticket(option: str, path: str) -> dtt.Ticket:
     """The ticket in a file."""
-    with _names(option, path):
+    with naming(option, path):
         text = _text(path)
         if not text.strip():
             raise ValueError("the file is empty")
@@ -258,7 +241,7 @@ def json_fields(text: str) -> dict[str, object]:
 
 def file_text(option: str, path: str) -> str:
     """The text in a file."""
-    with _names(option, path):
+    with naming(option, path):
         return _text(path)
 
 
@@ -397,7 +380,7 @@ def add_key(parser: argparse.ArgumentParser, required: bool = False) -> None:
 
 
 @contextlib.contextmanager
-def _names(option: str, path: str) -> Generator[None, None, None]:
+def naming(option: str, path: str) -> Generator[None, None, None]:
     """Adds the file and its option to an error."""
     where = f"{option} {_files.shown(path)}"
     try:
@@ -412,196 +395,26 @@ def secret(path: str | None) -> bytes | None:
     """The secret in a file. There is no option for the secret itself: others could read it in the list of processes."""
     if path is None:
         return None
-    with _names("--secret-file", path):
+    with naming("--secret-file", path):
         content = _system.read(path)
     option, as_it_is = f"--secret-file {_files.shown(path)}", content.removesuffix(b"\n").removesuffix(b"\r")
     text = _files.text(content)
     if text is None:
         # Random bytes are a good secret, and hardly ever look like this.
         if not any(byte < 32 and byte not in b"\t\r\n" for byte in content):
-            tell(f"{option}: the file is not UTF-8, so its bytes are the secret; the same text in UTF-8 is another one")
+            _notices.tell(
+                f"{option}: the file is not UTF-8, so its bytes are the secret; the same text in UTF-8 is another one"
+            )
         return as_it_is
     if not text:
-        tell(
+        _notices.tell(
             f"{option}: the file is empty, so there is no secret: whoever knows the topic's name finds you and can talk"
         )
     elif text.encode() != as_it_is:
-        tell(f"{option}: the secret is the file's text; its encoding and its line ends do not count")
+        _notices.tell(f"{option}: the secret is the file's text; its encoding and its line ends do not count")
     if _files.A_TICKET.search(text) is not None:
-        tell(f"{option}: the file has a ticket, which as a secret names another topic; did you mean --ticket-file?")
-    tell_hidden(option, text)
+        _notices.tell(
+            f"{option}: the file has a ticket, which as a secret names another topic; did you mean --ticket-file?"
+        )
+    _notices.tell_hidden(option, text)
     return text.encode()
-
-
-def tell(what: str) -> None:
-    """Prints a hint or an error."""
-    print(f"dtt: {_files.without_secrets(what)}", file=sys.stderr, flush=True)
-
-
-def tell_hidden(where: str, text: str) -> None:
-    """Warns of invisible characters in a text. Others who type the text would be in another topic."""
-    if (found := _files.hidden(text)) is not None:
-        tell(f"{where}: it has {found}; that counts, so whoever writes it in another way is in another topic")
-
-
-def key(path: str | None) -> dtt.SecretKey:
-    """The key in a file. If there is no file, this makes one that only its owner can read."""
-    if path is None:
-        return dtt.SecretKey.generate()
-    with _names("--key-file", path):
-        with contextlib.suppress(FileNotFoundError):
-            return _read_key(path)
-        made = dtt.SecretKey.generate()
-        # If the path is a link to a missing file, that file is made.
-        if _files.write_new(Path(os.path.realpath(path)), made.to_bytes(), 0o600):
-            return made
-        # Another process was quicker.
-        return _read_key(path)
-
-
-def existing_key(path: str) -> dtt.SecretKey:
-    """The key in a file, which is not made."""
-    with _names("--key-file", path):
-        return _read_key(path)
-
-
-def _read_key(path: str) -> dtt.SecretKey:
-    """A key as this command writes it, or as hexadecimal digits."""
-    content = _system.read(path)
-    if not content:
-        raise ValueError("the file is empty; name a new file, and a key is made there")
-    if len(content) != KEY_BYTES:
-        digits = (_files.text(content) or "").strip()
-        if re.fullmatch(r"[0-9a-fA-F]{64}", digits) is None:
-            raise ValueError(f"{len(content)} bytes are given, {KEY_BYTES} bytes are needed, or 64 hexadecimal digits")
-        content = bytes.fromhex(digits)
-    if not any(content):
-        raise ValueError("the key is all zeros, as after a crash; restore the file, or delete it to get a new key")
-    if _is_placeholder(content):
-        tell(f"--key-file {_files.shown(path)}: the key looks like a placeholder, so others may be able to guess it")
-    return dtt.SecretKey(content)
-
-
-def _is_placeholder(key: bytes) -> bool:
-    """Fewer than one random key in a billion is ASCII, or has so few different bytes."""
-    return key.isascii() or len(set(key)) <= KEY_BYTES // 2
-
-
-def _bootstrap(options: argparse.Namespace) -> list[str] | None:
-    return re.split(r"[,\s]+", options.bootstrap.strip(", \t\r\n")) if options.bootstrap else None
-
-
-def _is_here(bootstrap: list[str]) -> bool:
-    """Whether all nodes of a list are on this machine: then it is a testnet."""
-
-    def here(node: str) -> bool:
-        host = node.rpartition(":")[0]
-        with contextlib.suppress(ValueError):
-            return ipaddress.ip_address(host).is_loopback
-        return host.lower() == "localhost"
-
-    return all(map(here, bootstrap))
-
-
-def topics(options: argparse.Namespace) -> dtt.TopicConfig:
-    """The options of topics."""
-    return _config(options).topics
-
-
-def network(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
-    """The options of the DHT and the relays."""
-    config = _config(options, **defaults)
-    if not options.relay:
-        return config
-    is_off = [relay.strip().lower() for relay in options.relay] in (["none"], ["disabled"])
-    return dataclasses.replace(config, relays="disabled" if is_off else options.relay)
-
-
-def node(options: argparse.Namespace, state_dir: Path | None = None, topic: object = None) -> dtt.NodeConfig:
-    """The options of a command's node. Without a ``state_dir`` it takes a free one of this user."""
-    is_chat = options.command == "chat"
-    topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
-    if options.command == "mqtt":
-        topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(gap_wait=BRIDGE_GAP_WAIT))
-    if options.command == "keep":
-        topics = dtt.TopicConfig(event_capacity=KEEPER_EVENT_CAPACITY)
-    config = network(options, lan=True, topics=topics)
-    if options.command not in READERS:
-        config = config.with_options("delivery.publish_only=true")
-    if options.no_internet:
-        config = _offline.without_internet(config)
-    if options.no_lan:
-        config = dataclasses.replace(config, lan=False)
-    if options.key_file is not None:
-        config = dataclasses.replace(config, secret_key=key(options.key_file))
-    elif is_managed(topic):
-        raise dtt.InvalidArgumentError("--key-file is needed: a member of a managed topic has a lasting key")
-    if options.no_state:
-        return dataclasses.replace(config, state_dir=None)
-    kind = "chat" if is_chat else "command"
-    if is_managed(topic) and isinstance(config.secret_key, dtt.SecretKey):
-        # Every run has to find the access list of the one before.
-        kind = f"member-{config.secret_key.id.short()}"
-    return dataclasses.replace(config, state_dir=config.state_dir or state_dir or _state_dir(kind))
-
-
-def is_managed(topic: object) -> bool:
-    return isinstance(topic, dtt.Ticket) and topic.owner is not None
-
-
-def access_dir(options: argparse.Namespace, topic: object) -> Path | None:
-    """With it, a removal that one command has seen holds for every later one, whichever key and log that has."""
-    if options.no_state or not is_managed(topic):
-        return None
-    try:
-        return _state.access_folder()
-    except OSError as error:
-        tell(f"other commands do not learn of the removals that this one sees: {error} (--no-state)")
-        return None
-
-
-def _state_dir(kind: str) -> Path | None:
-    try:
-        return _state.folder(kind)
-    except OSError as error:
-        tell(f"whom this {kind} meets is not remembered: {error} (--no-state)")
-        return None
-
-
-def texts(options: argparse.Namespace) -> dict[str, str]:
-    """The texts of ``--config`` and then ``$DTT_CONFIG``, by their names. The file is read once, since it may be a pipe."""
-    by_source: dict[str, str] = {}
-    if options.config is not None:
-        if not hasattr(options, "config_text"):
-            options.config_text = file_text("--config", options.config)
-        by_source[f"--config {_files.shown(options.config)}"] = options.config_text
-    by_source["DTT_CONFIG"] = os.environ.get("DTT_CONFIG", "")
-
-    # With a line end, even a single line is read as a file, which may have comments.
-    return {source: f"{text}\n" for source, text in by_source.items()}
-
-
-def _with_options(config: dtt.NodeConfig, text: str) -> dtt.NodeConfig:
-    given = _dtt.parse_options(text)
-    for key in "state_dir", "ca_file", "log.path":
-        _warn_of_variable(str(given.get(key, "")))
-    if given.get("state_dir", "") is None:
-        tell("state_dir names no folder, so the command uses its own unless --no-state is given")
-    return config.with_options(text)
-
-
-def _config(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
-    """The options of ``--config`` and ``$DTT_CONFIG``. They replace the command's defaults, and those for a testnet if
-    the bootstrap list names one. The list itself comes from the command line."""
-    config, bootstrap = dtt.NodeConfig(**defaults), _bootstrap(options)
-    if bootstrap and _is_here(bootstrap):
-        config = dtt.Testnet.node_config_for(bootstrap, **defaults)
-    for source, text in texts(options).items():
-        try:
-            config = _with_options(config, text)
-        except ValueError as error:
-            raise dtt.InvalidArgumentError(f"{source}: {error}") from None
-    if not bootstrap:
-        return config
-    dht = dataclasses.replace(config.topics.dht, bootstrap=bootstrap)
-    return dataclasses.replace(config, topics=dataclasses.replace(config.topics, dht=dht))

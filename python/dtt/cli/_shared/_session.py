@@ -14,7 +14,18 @@ from typing import TYPE_CHECKING, Any
 
 import dtt
 from dtt import blocking
-from dtt.cli._shared import _files, _health, _isolation, _limits, _offline, _options, _outbox, _signals
+from dtt.cli._shared import (
+    _configs,
+    _files,
+    _health,
+    _isolation,
+    _limits,
+    _notices,
+    _offline,
+    _options,
+    _outbox,
+    _signals,
+)
 from dtt.cli._shared._console import Console, Terminal
 from dtt.cli._shared._control import client, record, wire
 from dtt.cli._shared._control.record import Busy, Subject
@@ -30,7 +41,7 @@ def access(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]
     """A name with its secret, or a ticket. Warns if there is no secret."""
     name, secret = _options.topic(options)
     if secret == b"" and options.secret_file is None:
-        _options.tell("no secret: whoever knows the topic's name finds you and can talk (--secret-file)")
+        _notices.tell("no secret: whoever knows the topic's name finds you and can talk (--secret-file)")
     return name, secret
 
 
@@ -76,11 +87,11 @@ class Target:
 
     def __init__(self, options: argparse.Namespace, topic: tuple[str | dtt.Ticket, bytes | None] | None = None) -> None:
         self._options, self._access = options, topic or access(options)
-        self.config = _options.node(options, topic=self._access[0])
+        self.config = _configs.node(options, topic=self._access[0])
         if self.config.topics.delivery.publish_only:
             self.config = self.config.with_options("log.outbox=true")
-        self.access_dir = _options.access_dir(options, self._access[0])
-        self.is_managed = _options.is_managed(self._access[0])
+        self.access_dir = _configs.access_dir(options, self._access[0])
+        self.is_managed = _configs.is_managed(self._access[0])
         self.log: str | os.PathLike[str] | None = getattr(options, "log", None) or self.config.topics.log.path or None
         self.config = _limits.restore_for_log(self.log, options, self.config)
         if options.command != "sub" and topic is None:
@@ -225,9 +236,9 @@ def warning_unless_listed(topic: blocking.Topic | dtt.Topic, key: dtt.NodeId) ->
     def warn() -> None:
         problem = _health.standing(topic, key)[1]
         if problem == _health.NOT_LISTED:
-            _options.tell(f"{problem}; its id is {key}")
+            _notices.tell(f"{problem}; its id is {key}")
         elif problem == _health.NO_LIST:
-            _options.tell(problem)
+            _notices.tell(problem)
 
     timer = threading.Timer(_health.LISTING_TIME, warn)
     timer.daemon = True

@@ -7,7 +7,7 @@ import contextlib
 import logging
 from collections.abc import Generator
 
-from dtt.cli._shared import _options
+from dtt.cli._shared import _notices
 
 #: What the engine says if the names of the DHT's routers do not resolve, and if no packet reaches the DHT.
 _NO_DHT = ("no bootstrap name resolves", "no DHT node answers")
@@ -29,7 +29,7 @@ def explaining(options: argparse.Namespace) -> Generator[None, None, None]:
         # The doctor's checks say the same.
         if not is_told and not options.no_internet and options.command != "doctor":
             is_told = True
-            _options.tell(_without_dht(options))
+            _notices.tell(_without_dht(options))
         return False
 
     def is_news(record: logging.LogRecord) -> bool:

@@ -7,7 +7,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from dtt.cli._keeper._contacts.table import Members, Row
-from dtt.cli._shared import _amounts, _content, _files, _options
+from dtt.cli._shared import _amounts, _content, _files, _notices
 from dtt.cli._shared._exit import TROUBLE, Failed
 from dtt.cli._shared._printable import printable
 
@@ -31,7 +31,7 @@ def show(answer: dict[str, Any], options: argparse.Namespace) -> int:
     # A keeper of 0.1.10 sends no such field.
     problems = [f"{topic['name']}: {topic['problem']}" for topic in answer["topics"] if topic.get("problem")]
     for problem in problems:
-        _options.tell(printable(problem))
+        _notices.tell(printable(problem))
 
     has_silent = any(rows for _, rows in topics)
     return TROUBLE if options.silent is not None and (has_silent or problems) else 0

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from dtt.cli._keeper._contacts import file
 from dtt.cli._keeper._contacts.table import Contact, Table
-from dtt.cli._shared import _files, _options, _system
+from dtt.cli._shared import _files, _notices, _system
 
 #: The subfolder of a keeper's folder that has a file for each topic.
 FOLDER = "members"
@@ -53,7 +53,7 @@ class Saver:
         try:
             self._load()
         except OSError as error:
-            _options.tell(f"the list of members in {_files.shown(path)} cannot be read: {error.strerror}")
+            _notices.tell(f"the list of members in {_files.shown(path)} cannot be read: {error.strerror}")
 
         # Without a file, a crash in the first minute would look like a loss.
         if self.is_loaded and self._saved is None:
@@ -92,7 +92,7 @@ class Saver:
                 self._append_changes()
         except OSError as error:
             if not self._has_warned:
-                _options.tell(f"the list of members cannot be saved in {_files.shown(self._path)}: {error.strerror}")
+                _notices.tell(f"the list of members cannot be saved in {_files.shown(self._path)}: {error.strerror}")
             self._has_warned = True
             self._saved = None
         else:
@@ -105,12 +105,12 @@ class Saver:
         except FileNotFoundError:
             self._is_marker_due = self._has_run_before
         except ValueError as error:
-            _options.tell(f"the list of members in {_files.shown(self._path)} is ignored: {error}")
+            _notices.tell(f"the list of members in {_files.shown(self._path)} is ignored: {error}")
             self._is_marker_due = True
 
         earlier, damaged = file.decode(content or b"")
         if damaged:
-            _options.tell(f"damaged lines in the list of members {_files.shown(self._path)} are ignored: {damaged}")
+            _notices.tell(f"damaged lines in the list of members {_files.shown(self._path)} are ignored: {damaged}")
             self._is_marker_due = True
 
         self._saved_members = earlier.contacts(int(time.time()))

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Generator
 from typing import Any, TypeVar
 
-from dtt.cli._shared import _files, _job, _options
+from dtt.cli._shared import _files, _job, _notices
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._control import record, wire
 from dtt.cli._shared._control.record import Busy, Contact, Subject, Unreachable
@@ -140,5 +140,5 @@ def retrying(attempt: Callable[[], T], limit: float = math.inf) -> T:
             break
         if reached_at - began > NOTICE_AFTER and not is_told:
             is_told = True
-            _options.tell(f"waiting: {problem}")
+            _notices.tell(f"waiting: {problem}")
     raise OSError(str(problem))

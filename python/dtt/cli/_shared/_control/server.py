@@ -21,7 +21,7 @@ from typing import Any
 import dtt
 from dtt import _wait
 from dtt._node import BaseNode
-from dtt.cli._shared import _files, _health, _job, _options
+from dtt.cli._shared import _files, _health, _job, _notices
 from dtt.cli._shared._control import client, record, wire
 from dtt.cli._shared._control.record import Busy, Claim, Record, Subject
 from dtt.cli._shared._control.scope import Scope
@@ -66,7 +66,7 @@ class Holder:
         self._claimed.add(subject)
         # The command's own work does not depend on it.
         if problem is not None and self._is_lasting:
-            _options.tell(f"other commands cannot share this {subject.kind}: {problem}")
+            _notices.tell(f"other commands cannot share this {subject.kind}: {problem}")
 
     def claim(self, subject: Subject) -> None:
         """Like :meth:`try_claim`, but waits for a holder that ends soon, and fails if the holder is a lasting one."""
