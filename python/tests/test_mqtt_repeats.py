@@ -134,6 +134,27 @@ def test_a_restored_site_skips_the_commands_that_have_run(sites: Sites, restored
     assert cabin.bridge.count("restore from a backup") == (restored == "the machine")
 
 
+def test_a_killed_bridge_that_has_lost_only_its_log_repeats_no_command(sites: Sites) -> None:
+    cabin, home = sites.pair()
+    at_cabin = cabin.listen()
+    cabin.bridge.stop()
+    # No record reaches the other members, as in the minute before a crash.
+    cabin.launch("from dtt.cli._mqtt import progress\nprogress.DELAY = 3600").wait_for("connected to")
+    home.publish_each("gate", range(5))
+    at_cabin.wait_for("gate 4")
+    # The bridge has saved its progress before it takes the next message, which may repeat.
+    home.publish("next", "x")
+    at_cabin.wait_for("next")
+
+    cabin.bridge.kill()
+    for path in cabin.folder.glob("messages*"):
+        path.unlink()
+    start(cabin)
+    home.publish("end", "x")
+    at_cabin.wait_for("end x")
+    assert at_cabin.count("gate") == 5
+
+
 def test_mixed_messages_share_a_window_of_which_a_kill_repeats_only_qos_1(sites: Sites) -> None:
     cabin, home = sites.pair()
     home.bridge.stop()

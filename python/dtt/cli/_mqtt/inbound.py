@@ -126,8 +126,8 @@ class Inbound:
 
         self._broker.publish(each.pending for each in entering)
         self._broker.publish(self._outdated.take_corrections())
-        self._save(cursor)
         self._progress.note(each.event for each in entering)
+        self._save(cursor)
 
     def _admit(self, event: dtt.Received) -> Pending | None:
         site = self._site

@@ -89,11 +89,13 @@ class Progress:
             self._notes.set("handled", dict(self._positions))
 
     def note(self, events: Iterable[dtt.Received]) -> None:
+        """The folder gets the positions with the next cursor, since a lost log makes that cursor useless."""
         last = {event.author: event for event in events if not event.late}
         with self._lock:
             for event in last.values():
                 self._advance(_author(event), _position(event))
                 self._has_news = True
+            self._note_positions()
 
     def record(self) -> None:
         if not self._is_due():
@@ -102,20 +104,24 @@ class Progress:
         self._read()
         with self._lock:
             self._has_news = False
-            latest = sorted(self._positions.items(), key=lambda item: item[1])[-MAX_AUTHORS:]
+            latest = self._note_positions()
             self._positions = dict(latest)
             serial = self._notes.get("serial", 0) + 1
             self._notes.set("serial", serial)
-            self._notes.set("positions", dict(latest))
 
         # The folder comes first, so that only a folder that has gone back in time has a lower serial number.
         self._site.state.save_notes()
-        payload = json.dumps({"serial": serial, "authors": dict(latest)}, separators=(",", ":"))
+        payload = json.dumps({"serial": serial, "authors": latest}, separators=(",", ":"))
         try:
             self._site.topic.set(self._key, encode(Message(self._key, payload.encode(), retain=True)))
         except dtt.DttError as error:
             kind = "the progress is not recorded, so a restored folder would repeat messages"
             self._site.warnings.add_once(kind, str(error))
+
+    def _note_positions(self) -> dict[str, Position]:
+        latest = dict(sorted(self._positions.items(), key=lambda item: item[1])[-MAX_AUTHORS:])
+        self._notes.set("positions", latest)
+        return latest
 
     def _is_due(self) -> bool:
         return self._has_news and self._has_asked
