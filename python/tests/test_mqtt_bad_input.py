@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import socket
+import ssl
 import subprocess
+from pathlib import Path
+from unittest import mock
 
 import pytest
 from conftest import PATIENCE
 from mqtt_proxy import interpose
 from mqtt_sites import Sites, content, heard, start
+
+from dtt.cli._mqtt.tls import Tls
 
 pytestmark = pytest.mark.mqtt
 
@@ -168,6 +173,27 @@ def test_a_client_certificate(sites: Sites) -> None:
     (folder / "renewed.key").replace(folder / "bridge.key")
     home.start_broker()
     home.broker.wait_for("u'renewed'")
+
+
+def test_only_a_renewed_certificate_reloads_those_of_the_system(tmp_path: Path) -> None:
+    def issue(name: str) -> Path:
+        request = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name}"
+        subprocess.run(f"{request} -keyout {name}.key -out {name}.crt".split(), cwd=tmp_path, check=True)
+        return tmp_path / f"{name}.crt"
+
+    certificate, renewed = issue("bridge"), issue("renewed")
+    with mock.patch.object(ssl, "create_default_context", wraps=ssl.create_default_context) as load:
+        tls = Tls(None, str(certificate), str(certificate.with_suffix(".key")))
+        tls.renew()
+        renewed.replace(certificate)
+        with pytest.raises(ValueError, match="its key"):
+            tls.renew()
+        assert load.call_count == 1
+
+        renewed.with_suffix(".key").replace(certificate.with_suffix(".key"))
+        tls.renew()
+        tls.renew()
+        assert load.call_count == 2
 
 
 def test_a_shortened_session_causes_a_warning(sites: Sites) -> None:

@@ -81,7 +81,7 @@ def _version(path: Path) -> object:
     status = path.stat()
     if not stat.S_ISREG(status.st_mode):
         return "pipe"
-    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+    return _files.version(status)
 
 
 def _read(path: Path) -> Content:

@@ -17,14 +17,28 @@ class Tls:
         self._trusted = "" if ca_file is None else _options.file_text("--ca-file", ca_file)
         self._cert_file = cert_file
         self._key_file = key_file
+        self._paths = [path for path in (cert_file, key_file) if path is not None]
         # A pipe can be read only once.
-        self._is_renewable = cert_file is not None and all(map(os.path.isfile, (cert_file, key_file or cert_file)))
+        self._is_renewable = all(map(os.path.isfile, self._paths))
+        self._version = self._present_version()
         self.context = self._new_context()
 
     def renew(self) -> None:
-        """Reads the client certificate again. After an error, the earlier one stays in use."""
-        if self._is_renewable:
-            self.context = self._new_context()
+        """Reads the client certificate again if it has changed. After an error, the earlier one stays in use."""
+        version = self._present_version()
+        if self._cert_file is None or not self._is_renewable or version == self._version:
+            return
+
+        # A new context loads all of the system's certificates, which is too slow to repeat while a file is wrong.
+        _load_certificate(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), self._cert_file, self._key_file)
+        self.context = self._new_context()
+        self._version = version
+
+    def _present_version(self) -> list[object]:
+        try:
+            return [_files.version(os.stat(path)) for path in self._paths]
+        except OSError:
+            return []
 
     def _new_context(self) -> ssl.SSLContext:
         context = ssl.create_default_context() if self._ca_file is None else _trusting(self._ca_file, self._trusted)

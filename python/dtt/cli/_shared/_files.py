@@ -79,6 +79,11 @@ def identity(path: str | os.PathLike[str]) -> list[object]:
     return [os.path.realpath(path), status.st_dev, status.st_ino]
 
 
+def version(status: os.stat_result) -> object:
+    """A value that changes when a file does."""
+    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+
+
 def is_same(one: list[object], other: list[object]) -> bool:
     """Whether two identities are of one file, which a container may see under another path."""
     return one[0] == other[0] or (len(one) > 1 and one[1:] == other[1:])
