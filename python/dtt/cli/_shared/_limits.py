@@ -40,11 +40,14 @@ class Choice:
         self.is_of_keeper = file is not None or self._has_saved_limits
         #: What is wrong with the file, for ``dtt status``.
         self.problems: list[str] = []
+        #: What else the start has said about the limits, for ``dtt status``.
+        self.warnings: list[str] = []
 
         #: Why a lower limit was not taken, by its key.
         self._refusals: dict[str, str] = {}
         #: The limits that a new log gets if nobody gives others.
         self._defaults = dict(_DEFAULTS) if self._is_new else Limits()
+        self._is_file_of_operator = file is not None and _saved_limits.is_operators(file)
         #: The lines of a file that the keeper does not update.
         self._of_operator: dict[str, Line] = {}
         #: The keys that a mistake in the file may concern.
@@ -61,14 +64,23 @@ class Choice:
             doubt = "an ambiguous spelling" if key in _dtt.ambiguous_options(text) else None
             self._take(key, _saved_limits.parse(text)[key], doubt)
 
+        ungiven = {key: limit for key, limit in self._defaults.items() if key not in self.known}
         self.known = limits = self._defaults | self.known
+        if self._file is not None and self._is_file_of_operator:
+            # The file may be a copy from a keeper that had this limit only in its log.
+            for key, limit in ungiven.items():
+                self._warn(
+                    f"{_files.shown(self._file)} has no {key}, so the new log gets the default {setting(key, limit)}; "
+                    "if this keeper replaces another, write that keeper's limit there, and restart"
+                )
+
         for key, doubt in self._refusals.items():
             stays = f"{setting(key, limits[key])} stays in force" if key in limits else f"{key} stays unknown"
-            _notices.tell(f"{stays}, since {doubt} does not lower a limit")
+            self._warn(f"{stays}, since {doubt} does not lower a limit")
 
         if unknown := [key for key in KEYS if key not in limits]:
             example = ",".join(setting(key, _DEFAULTS[key]) for key in unknown)
-            _notices.tell(
+            self._warn(
                 f"the log {_files.shown(self._log)} has an unknown {' and '.join(unknown)}, so the highest possible "
                 "limit is used, and the log may grow; give the keeper its limits once, by --config, $DTT_CONFIG or "
                 f"the file {FILE} in its folder (the default is {example})"
@@ -91,7 +103,7 @@ class Choice:
         try:
             self.save_in_log(topic)
         except dtt.DttError as error:
-            _notices.tell(f"the limits are not saved, so give them again next time: {error}")
+            self._warn(f"the limits are not saved, so give them again next time: {error}")
 
         if self._file is None or not self.known:
             return
@@ -101,13 +113,26 @@ class Choice:
             _saved_limits.note_edits(self._file, self._of_operator)
             _saved_limits.write_file(self._file, self.known)
         except OSError as error:
-            _notices.tell(f"{shown} is not updated with the limits in force: {error.strerror}")
+            self._warn(f"{shown} is not updated with the limits in force: {error.strerror}")
 
-        for key, spelling in self._overridden().items():
+        differences = {key: f"still has {spelling}" for key, spelling in self._overridden().items()}
+        differences |= {key: f"has no {key}" for key in self._missing_in_file()}
+        for key, difference in differences.items():
             remedy = (
                 f"write {setting(key, self.known[key])} there before you drop an option, copy the file or downgrade"
             )
-            _notices.tell(f"{shown} still has {spelling}; {remedy}")
+            self._warn(f"{shown} {difference}; {remedy}")
+
+    def _warn(self, warning: str) -> None:
+        _notices.tell(warning)
+        self.warnings.append(warning)
+
+    def _missing_in_file(self) -> list[str]:
+        """The limits in force that a new keeper with a copy of the operator's file would not get."""
+        if not self._is_file_of_operator:
+            return []
+        named = self._of_operator.keys() | self._mistaken
+        return [key for key, limit in self.known.items() if key not in named and limit != _DEFAULTS[key]]
 
     def _overridden(self) -> dict[str, str]:
         lines = self._of_operator
@@ -117,7 +142,7 @@ class Choice:
 
     def _take_file(self, file: Path) -> None:
         lines, mistakes = _saved_limits.read_file(file)
-        if _saved_limits.is_operators(file):
+        if self._is_file_of_operator:
             self._of_operator = lines
 
         for key, default in self._suspended.items():
@@ -137,6 +162,10 @@ class Choice:
             self._forget_default(key)
 
     def _take_line(self, key: str, line: Line, shown: str) -> None:
+        if line.displaced:
+            others = " and ".join(line.displaced)
+            self._warn(f"{shown} repeats {key}: {line.spelling} (line {line.number}) counts, and not {others}")
+
         is_overridden = key in self.known and self._in_log.overridden.get(key) == line.spelling
         # The keeper would have updated this line of its own, if the whole file were its own.
         if is_overridden and (line.is_unedited or line.is_default_of_release_9):
@@ -147,7 +176,7 @@ class Choice:
 
         doubt = None
         if line.ambiguity is not None:
-            _notices.tell(f"{shown}: {line.ambiguity}")
+            self._warn(f"{shown}: {line.ambiguity}")
             doubt = "an ambiguous spelling"
         elif may_be_of_another_log:
             doubt = f"an unedited line of {shown}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import zlib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import cast
 
@@ -47,6 +47,7 @@ class InLog:
 class Line:
     """A limit in the file ``limits``."""
 
+    number: int
     limit: float
     spelling: str
     ambiguity: str | None
@@ -55,6 +56,8 @@ class Line:
     is_edited: bool
     """Neither this nor ``is_unedited`` holds in a file without checksums."""
     is_default_of_release_9: bool
+    displaced: tuple[str, ...] = ()
+    """The file's other spellings of this limit, which do not count, each with its line."""
 
 
 @dataclass(frozen=True)
@@ -108,7 +111,8 @@ def read_file(path: Path) -> tuple[dict[str, Line], list[Mistake]]:
     ignored = f"a line of {_files.shown(path)} is ignored"
 
     # A mistake in one limit must not cost the other.
-    found: dict[str, Line] = {}
+    found: dict[str, list[Line]] = {}
+    of_keeper = {number for number, line in enumerate(lines, 1) if _checksum(line) in saved}
     mistakes: list[Mistake] = []
     for number, line in enumerate(lines):
         # The empty lines give an error its line's number.
@@ -121,17 +125,29 @@ def read_file(path: Path) -> tuple[dict[str, Line], list[Mistake]]:
 
         for key in other_keys:
             mistakes.append(Mistake(f"{ignored}: {key} belongs into --config (line {number + 1})", _named_in(key)))
-        for key, limit in parse(text).items():
-            is_unedited = _checksum(line) in saved and not os.path.exists(_edit_marker(path, key))
-            found[key] = Line(
+        for key, limit, spelling in _settings(line):
+            is_unedited = number + 1 in of_keeper and not os.path.exists(_edit_marker(path, key))
+            given = Line(
+                number + 1,
                 limit,
-                _spelling(key, limit, line),
-                _dtt.ambiguous_options(text).get(key),
+                spelling,
+                _dtt.ambiguous_options("\n" * number + f"{spelling}\n").get(key),
                 is_unedited=is_unedited,
                 is_edited=bool(saved) and not is_unedited,
                 is_default_of_release_9=lines == _DEFAULTS_OF_RELEASE_9,
             )
-    return found, mistakes
+            found.setdefault(key, []).append(given)
+    return {key: _choose(given, of_keeper) for key, given in found.items()}, mistakes
+
+
+def _choose(lines: list[Line], of_keeper: set[int]) -> Line:
+    """As in any option file, the last line counts. But the keeper's own line does not undo a higher limit above it."""
+    chosen = lines[0]
+    for line in lines[1:]:
+        if line.number not in of_keeper or line.limit >= chosen.limit:
+            chosen = line
+    displaced = tuple(f"{line.spelling} (line {line.number})" for line in lines if line is not chosen)
+    return replace(chosen, displaced=displaced)
 
 
 def is_operators(path: Path) -> bool:
@@ -176,13 +192,18 @@ def _edit_marker(path: Path, key: str) -> Path:
     return path.with_name(f"{path.name}.{key}.edited")
 
 
-def _spelling(key: str, limit: float, line: str) -> str:
-    """The part of a line that gives this limit. To write ``default`` in place of ``90d`` is an edit too."""
+def _settings(line: str) -> list[tuple[str, float, str]]:
+    """The key, limit and spelling of each limit in a line. To write ``default`` in place of ``90d`` is an edit too."""
+    limits = parse(f"{line}\n")
+    found: list[tuple[str, float, str]] = []
     for part in line.partition("#")[0].split(","):
+        spelling = "=".join(side.strip() for side in part.split("="))
         with contextlib.suppress(ValueError):
-            if parse(part) == {key: limit}:
-                return "=".join(side.strip() for side in part.split("="))
-    return setting(key, limit)
+            found += [(key, limit, spelling) for key, limit in parse(part).items() if key in limits]
+
+    # Quotes may hide the parts from this simple split.
+    last = {key: limit for key, limit, _ in found}
+    return found + [(key, limit, setting(key, limit)) for key, limit in limits.items() if last.get(key) != limit]
 
 
 def _comments(text: str, prefix: str) -> list[str]:
