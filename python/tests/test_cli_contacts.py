@@ -25,6 +25,7 @@ from test_cli_scripts import PATIENT, Shell, ended
 import dtt
 from dtt import blocking
 from dtt.cli._keeper._contacts import file, listing, live, recorder, saving
+from dtt.cli._keeper._contacts.expected import Expected
 from dtt.cli._keeper._contacts.table import Table
 from dtt.cli._keeper._page import hosts, render
 from dtt.cli._scripts import _pub
@@ -254,7 +255,9 @@ class Watched:
         return self.stored()
 
     def authors(self) -> set[str]:
-        return {row.id for row in self.recorder.members("ticket", int(time.time())).rows if row.last_message}
+        return {
+            row.id for row in self.recorder.members("ticket", Expected(), int(time.time())).rows if row.last_message
+        }
 
 
 def publish(author: blocking.Topic, numbers: range) -> None:

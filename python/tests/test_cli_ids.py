@@ -12,6 +12,7 @@ from test_cli_scripts import PATIENT, Shell, ended
 
 import dtt
 from dtt import blocking, cli
+from dtt.cli._scripts import _given_ids
 from dtt.cli._shared import _ids, _key_file
 
 
@@ -26,18 +27,18 @@ def test_a_list_as_people_save_it(tmp_path: Path, encoding: str, end: str) -> No
     pasted = f"\u202a{str(c)[:9]}\u200b\u00ad{str(c)[9:]}\u202c\u00a0"
     lines = ["# sensors", "", f"  {a}\t# Ann's", f'"{str(b).upper()}";', pasted, f"{_ids.with_checksum(d)}, {e} {a}"]
     (path := tmp_path / "ids").write_bytes(end.join(lines).encode(encoding))
-    assert list(_ids.listed([], str(path))) == [a, b, c, d, e]
-    assert list(_ids.listed([end.join(lines), f"{a}\r"], None)) == [a, b, c, d, e]
+    assert list(_given_ids.listed([], str(path))) == [a, b, c, d, e]
+    assert list(_given_ids.listed([end.join(lines), f"{a}\r"], None)) == [a, b, c, d, e]
     path.write_bytes(end.join([*lines, str(a)[1:]]).encode(encoding))
     with pytest.raises(dtt.InvalidArgumentError, match=f"ids, line 7: '{str(a)[1:]}' is no id"):
-        _ids.listed([], str(path))
+        _given_ids.listed([], str(path))
 
 
 def test_an_empty_list_is_an_error_and_a_ticket_is_not_quoted() -> None:
     with pytest.raises(dtt.InvalidArgumentError, match="at least 1"):
-        _ids.listed(["# nobody"], None)
+        _given_ids.listed(["# nobody"], None)
     with pytest.raises(dtt.InvalidArgumentError, match="ID 1: '<a ticket>' is no id"):
-        _ids.listed([str(dtt.Ticket.create())], None)
+        _given_ids.listed([str(dtt.Ticket.create())], None)
 
 
 def test_the_checksum_catches_each_typing_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -123,4 +124,4 @@ def test_a_list_that_a_spreadsheet_has_saved(tmp_path: Path, delimiter: str, quo
     lines = [delimiter.join(f"{quote}{field}{quote}" for field in row) for row in rows]
     (tmp_path / "list.csv").write_text("\r\n".join(lines), encoding="utf-8-sig")
 
-    assert list(_ids.listed([], str(tmp_path / "list.csv"), skipped_roles=("owner", "removed"))) == [ann, bo]
+    assert list(_given_ids.listed([], str(tmp_path / "list.csv"), skipped_roles=("owner", "removed"))) == [ann, bo]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from pathlib import Path
 from typing import Any
@@ -208,6 +209,42 @@ def test_a_line_that_cannot_be_used_is_a_problem_at_every_start(shell: Shell, tm
     keeper.terminate()
     ended(keeper)
     assert ((tmp_path / "limits").read_text(), in_force(tmp_path)) == (content, "36500d 4095MiB")
+
+
+def test_a_limit_that_a_copy_of_the_file_would_lack_is_reported(shell: Shell, tmp_path: Path) -> None:
+    old, new = tmp_path / "old", tmp_path / "new"
+    for folder in old, new:
+        folder.mkdir()
+        (folder / "limits").write_text("log.keep=365d\n")
+
+    warning = "limits has no log.size; write log.size=1024MiB there"
+    assert warning in keep_once(shell, old, "log.size=1GiB")
+    keeper = shell.start("keep", "--dir", old, shell.ticket_file)
+    assert warning in line_with("limits", keeper)
+    line_with("the limits of each topic", keeper)
+    code, output, errors = shell.run("status", "--dir", old, "--json")
+    assert (code, warning in errors, warning in json.loads(output)["warnings"][0]) == (0, True, True)
+
+    assert "has no log.size, so the new log gets the default log.size=256MiB" in keep_once(shell, new, "")
+    assert "has no" not in keep_once(shell, new, "")
+
+
+@pytest.mark.parametrize(
+    ("text", "limit", "warning"),
+    [
+        ("log.keep=365d\n{}", "365d", "log.keep=365d (line 1) counts, and not log.keep=90d (line 2)"),
+        ("log.keep=30d\n{}", "90d", "log.keep=90d (line 2) counts, and not log.keep=30d (line 1)"),
+        ("{}log.keep=30d", "30d", "log.keep=30d (line 4) counts, and not log.keep=90d (line 1)"),
+        ("log.keep=365d, LOG.KEEP = 30d", "30d", "LOG.KEEP=30d (line 1) counts, and not log.keep=365d (line 1)"),
+    ],
+)
+def test_a_repeated_limit_is_reported(shell: Shell, tmp_path: Path, text: str, limit: str, warning: str) -> None:
+    keep_once(shell, tmp_path, "")
+    file = tmp_path / "limits"
+    file.write_text(text.format(file.read_text()))
+    for _start in range(2):
+        said = keep_once(shell, tmp_path, "")
+        assert f"are log.keep={limit}" in said and warning in said
 
 
 def test_a_mistake_suspends_a_saved_default(tmp_path: Path) -> None:

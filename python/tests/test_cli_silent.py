@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import random
 import re
 import shutil
@@ -14,88 +13,17 @@ from unittest import mock
 import pytest
 from conftest import PATIENCE, eventually, run_program
 from test_cli_contacts import MEMBER, NOW, key, members, visit
-from test_cli_keeper import get, keep
+from test_cli_keeper import get, keep, says
+from test_cli_lists import PUMP
 from test_cli_scripts import PATIENT, Shell, ended
 
 import dtt
-from dtt.cli._keeper._contacts import expected, file, recorder, saving, stored
+from dtt.cli._keeper._contacts import file, recorder, saving, stored
+from dtt.cli._keeper._contacts.expected import Expected
 from dtt.cli._keeper._contacts.live import Span
 from dtt.cli._keeper._contacts.table import Contact, Table
 
 ONE_WAY = "a holder would be a further member"
-
-
-def device(number: int) -> str:
-    return str(dtt.SecretKey(number.to_bytes(32, "big")).id)
-
-
-PUMP, VALVE, RETIRED = map(device, (1, 2, 3))
-NAME = "Pump #7, Süd"
-LISTS = [
-    f"{PUMP}\twriter\t{NAME}\n{VALVE}\treader\t\n{RETIRED}\tremoved\told\n",
-    f'ID,Role,Name\r\n{PUMP},Writer,"{NAME}"\r\n{VALVE},READER,\r\n,,\r\n{RETIRED},Removed,old\r\n',
-    f'sep=;\r"Gerät";"Rolle";"Name"\r"{PUMP.upper()}";"Writer";"{NAME}"\r"{VALVE}";;',
-    f"# the cellar\n{PUMP}  {NAME}\n\n{VALVE}\n",
-    f"{json.dumps({'id': PUMP, 'role': 'writer', 'name': NAME})}\n{json.dumps({'id': VALVE, 'name': None})}",
-]
-
-
-@pytest.mark.parametrize("text", LISTS, ids=["dtt list", "commas", "semicolons", "typed", "json"])
-def test_the_forms_of_the_list(text: str) -> None:
-    for encoding in "utf-8", "utf-8-sig", "utf-16":
-        assert expected.decode(text.encode(encoding)) == {PUMP: NAME, VALVE: None}
-    assert set(expected.decode(text.encode("cp1252"))) == {PUMP, VALVE}
-
-
-def test_no_wrong_line_is_skipped() -> None:
-    for wrong in PUMP[:-1], "1.23E+63,writer,pump", f"pump,{PUMP}", f"{PUMP} {RETIRED}", "ID,Name\n,pump":
-        with pytest.raises(ValueError, match=r"line [12]"):
-            expected.decode(f"{wrong}\n{VALVE}\n".encode())
-    with pytest.raises(ValueError, match="no device"):
-        expected.decode(b"ID,Role,Name\n")
-
-
-def test_the_limits_of_the_list(tmp_path: Path) -> None:
-    source = expected.ExpectedFile(tmp_path, "fleet")
-    source.path.parent.mkdir()
-    full = "".join(f"{device(number)}\n" for number in range(1, 10_001))
-    source.path.write_text(full.ljust(4 << 20))
-    assert len(source.read() or {}) == 10_000
-
-    for text, limit in (full + device(10_001), "10000"), (full.ljust((4 << 20) + 1), "4194304"):
-        source.path.write_text(text)
-        with pytest.raises(ValueError, match=f"the limit is {limit}"):
-            source.read()
-
-
-def test_a_linked_folder_that_is_not_there_is_no_missing_list(tmp_path: Path) -> None:
-    source = expected.ExpectedFile(tmp_path, "fleet")
-    assert source.read() is None
-
-    source.path.parent.symlink_to("not mounted")
-    with pytest.raises(ValueError, match="No such file"):
-        source.read()
-
-
-def test_cycles_of_fuzzed_lists_are_refused_or_can_be_shown() -> None:
-    chance = random.Random(1)
-    pieces = [b"", b'"', b",", b";", b"\t", b"\r", b"\0", b"\xff", b"\x1c", b"{", b"\\ud800", b"[" * 2000]
-    outcomes = set()
-    for _ in range(100 * int(os.environ.get("DTT_CYCLES", "20"))):
-        content = bytearray(chance.choice(LISTS).encode())
-        for _ in range(chance.randrange(1, 4)):
-            place = chance.randrange(len(content))
-            content[place : place + chance.randrange(4)] = chance.choice(pieces)
-
-        try:
-            devices = expected.decode(bytes(content))
-        except ValueError:
-            outcomes.add("refused")
-        else:
-            outcomes.add("taken")
-            assert devices and set(devices) <= {PUMP, VALVE, RETIRED}
-            assert all(name is None or name.encode() for name in devices.values())
-    assert outcomes == {"refused", "taken"}
 
 
 def silent_metric(address: str) -> str:
@@ -126,6 +54,31 @@ def test_only_expected_devices_are_silent(shell: Shell, tmp_path: Path) -> None:
     listed.write_text(f"{alive},valve\n{PUMP[1:]},pump\n")
     code, output, errors = shell.run("status", "--dir", tmp_path, "--members", "--silent", "1970-01-01T00:00Z")
     assert (code, output) == (7, b"") and "line 2" in errors
+
+
+@pytest.mark.parametrize(
+    ("name", "rows", "code", "told"),
+    [
+        ("our.ticket", "{0},valve\n{0},valve", 0, "our.ticket: line 2: the id stands in line 1 too"),
+        ("our.ticket", "{0},valve\n{0},pump", 7, "our.ticket cannot be used: line 2"),
+        ("our.csv", "{0},valve", 7, "our.csv is ignored"),
+    ],
+    ids=["a warning", "a wrong line", "a wrong name"],
+)
+def test_a_slip_is_reported_at_the_start_and_by_status(
+    shell: Shell, tmp_path: Path, name: str, rows: str, code: int, told: str
+) -> None:
+    topic = shell.member()
+    (tmp_path / "expected").mkdir()
+    (tmp_path / "expected" / name).write_text(rows.format(shell.ids[0]))
+    keeper, address = keep(shell, tmp_path, "--page", shell.ticket_file)
+    assert told in says(keeper, "expected")
+
+    topic.confirm(topic.post(b"the keeper serves"), 1, PATIENCE)
+    for words in (), ("--members", "--silent", "1h"):
+        answer, output, errors = shell.run("status", "--dir", tmp_path, *words)
+        assert (answer, told in output.decode() + errors) == (code, True), words
+    assert str(tmp_path) not in get(address, "/")[1]
 
 
 def test_a_restored_keeper_does_not_report_that_all_is_well(shell: Shell, tmp_path: Path) -> None:
@@ -219,7 +172,7 @@ def test_contacts_that_lack_an_author_of_the_log(
 
     for is_loss in forgotten == "oldest", False:
         with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
-            found = contacts.members("ticket", NOW)
+            found = contacts.members("ticket", Expected(), NOW)
             assert {row.id for row in found.rows} == set(map(str, shell.ids[1:]))
             assert (found.problem is not None, path.with_suffix(".lost").exists()) == (is_loss, is_loss)
         path.with_suffix(".lost").unlink(missing_ok=True)
@@ -232,7 +185,7 @@ def test_a_backup_in_place_of_a_new_keepers_log_is_a_loss(shell: Shell, tmp_path
     restored = shell.member(log=tmp_path / "backup")
     restored.post(b"reading")
     with contextlib.closing(recorder.Recorder(restored, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
-        assert "lost its earlier contacts" in str(contacts.members("ticket", NOW).problem)
+        assert "lost its earlier contacts" in str(contacts.members("ticket", Expected(), NOW).problem)
 
 
 def test_a_restored_keeper_lists_the_authors_of_its_log(
@@ -244,7 +197,7 @@ def test_a_restored_keeper_lists_the_authors_of_its_log(
 
     monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
     with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
-        assert [row.id for row in contacts.members("ticket", NOW).rows] == [str(shell.ids[-1])]
+        assert [row.id for row in contacts.members("ticket", Expected(), NOW).rows] == [str(shell.ids[-1])]
 
 
 @pytest.mark.parametrize("case", ["a crash", "an older backup", "a file of 0.1.10", "an empty file"])
@@ -265,7 +218,7 @@ def test_only_authors_after_the_saved_cursor_are_added(
     path.write_bytes(file.encode(Table({}, counts, cursor), NOW))
     monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
     with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
-        found = contacts.members("ticket", NOW)
+        found = contacts.members("ticket", Expected(), NOW)
         saved_at_start, _ = file.decode(path.read_bytes())
     added = [str(shell.ids[-1])] if case == "a crash" else []
     assert ([row.id for row in found.rows], found.problem) == (added, None)

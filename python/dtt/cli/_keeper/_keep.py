@@ -13,15 +13,15 @@ from pathlib import Path
 
 import dtt
 from dtt import blocking
-from dtt.cli._keeper._contacts import saving
+from dtt.cli._keeper._contacts import listing, saving
+from dtt.cli._keeper._contacts.expected import Lists
 from dtt.cli._keeper._contacts.recorder import Recorder
+from dtt.cli._keeper._kept import Kept, shown
 from dtt.cli._keeper._tickets import Content, TicketFiles
 from dtt.cli._shared import _configs, _files, _health, _ids, _limits, _notices, _session
 from dtt.cli._shared._control.record import Subject
 from dtt.cli._shared._control.server import Holder
 from dtt.cli._shared._exit import REFUSED, Failed
-from dtt.cli._shared._health import Served
-from dtt.cli._shared._printable import printable
 
 #: How often the ticket files, the topics' health and the node's addresses are looked at, in seconds.
 POLL_INTERVAL = 1
@@ -42,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
         if options.http is not None:
             from dtt.cli._keeper import _metrics
 
-            server = _metrics.serving(options.http, keeper.node, lambda: keeper.holder.topics, options.page)
+            server = _metrics.serving(options.http, keeper.node, keeper.present, options.page)
             url = stack.enter_context(server)
         keeper.start(files.read(), files.is_named)
         count = len(keeper.topics())
@@ -117,6 +117,8 @@ class Keeper:
         self.problem: str | None = None
         #: What the members see as this node's status while its log can be written.
         self.status = ""
+        #: The topics as of the last look at the ticket files, by their names. Other threads read it.
+        self._offered: dict[str, Kept] = {}
         self._options = options
         self._admins = admins
         self._limits = limits
@@ -128,6 +130,14 @@ class Keeper:
         self._recorders: dict[dtt.TopicId, Recorder] = {}
         #: As after a restore or an upgrade from 0.1.9. Members that only read or set values leave no message in the log.
         self._lacks_contacts = os.path.exists(self._log) and not os.path.exists(self.folder / saving.FOLDER)
+
+        self._lists: Lists | None = None
+        #: The warnings about those lists that the error output has shown.
+        self._told: set[str] = set()
+        if options.command == "keep":
+            self._lists = Lists(self.folder, str(node.id))
+            holder.present_topics = self.present
+            holder.list_members = lambda now: [listing.describe(it.name, it.members(now)) for it in self.present()]
 
     def start(self, files: Mapping[str, Content], is_named: Callable[[str], bool]) -> None:
         """Joins the first topics. What would only be trouble later is an error now, unless it concerns a file in a folder
@@ -144,12 +154,12 @@ class Keeper:
                 raise entry.join_error
 
         self._lacks_contacts = False
-        self.holder.offer(self.node, self.served())
+        self._offer()
 
     def update(self, files: Mapping[str, Content]) -> None:
         """Follows the ticket files, and renews what ``dtt status`` shows."""
         self._follow(files)
-        self.holder.offer(self.node, self.served())
+        self._offer()
         for recorder in self._recorders.values():
             recorder.save_if_due()
 
@@ -158,12 +168,24 @@ class Keeper:
         for recorder in self._recorders.values():
             recorder.close()
 
+    def present(self) -> list[Kept]:
+        """Any thread may call this. An operator checks a list right after saving it, so the lists are read now."""
+        offered = self._offered
+        if self._lists is None:
+            return list(offered.values())
+        lists = self._lists.read(offered.keys())
+        return [kept.with_list(lists[name]) for name, kept in offered.items()]
+
+    def _offer(self) -> None:
+        self._offered = {name: self._served(name, entry) for name, entry in self._entries.items()}
+        self.holder.offer(self.node, list(self._offered.values()))
+
     def _follow(self, files: Mapping[str, Content]) -> None:
         """Joins the topics of new tickets, and leaves those that no file names anymore."""
         before = self.topics()
         for name in self._entries.keys() - files.keys():
             del self._entries[name]
-            _notices.tell(f"{_shown(name)}: the ticket is gone; its messages stay in the log")
+            _notices.tell(f"{shown(name)}: the ticket is gone; its messages stay in the log")
             with contextlib.suppress(OSError):
                 (self._invitations / name).unlink()
         for name, content in files.items():
@@ -186,14 +208,16 @@ class Keeper:
         """Several files may name one topic."""
         return {entry.topic.id: entry.topic for entry in self._entries.values() if entry.topic is not None}
 
-    def served(self) -> list[Served]:
-        return [self._served(name, entry) for name, entry in self._entries.items()]
-
     def report(self) -> bool:
         """Tells the operator and the members of new trouble. Returns False if every topic has refused this key."""
+        topics = self.present()
+        warnings = {warning for served in topics for warning in served.expected.warnings}
+        for warning in sorted(warnings - self._told):
+            _notices.tell(shown(warning))
+        self._told = warnings
+
         refusals: list[bool] = []
-        for name, entry in self._entries.items():
-            served = self._served(name, entry)
+        for (name, entry), served in zip(self._entries.items(), topics, strict=True):
             health = _health.check(served, self.node)
             if served.contacts is not None:
                 served.contacts.read_log_if_due(health.stored_bytes)
@@ -207,7 +231,7 @@ class Keeper:
             if time.monotonic() - entry.tried_at < _health.LISTING_TIME and _health.NOT_LISTED in trouble:
                 continue
             if trouble != entry.told:
-                _notices.tell(f"{_shown(name)}: {'; '.join(trouble) or 'ok again'}")
+                _notices.tell(f"{shown(name)}: {'; '.join(trouble) or 'ok again'}")
                 entry.told = trouble
         return not (refusals and all(refusals))
 
@@ -215,9 +239,9 @@ class Keeper:
         """A start may delete messages long after the join, since downtime counts only once a member is there."""
         for name, entry in self._entries.items():
             if entry.topic is not None:
-                _limits.report_deleted(_shown(name), entry.topic, self.node.config)
+                _limits.report_deleted(shown(name), entry.topic, self.node.config)
 
-    def _served(self, name: str, entry: _Entry) -> Served:
+    def _served(self, name: str, entry: _Entry) -> Kept:
         problem = entry.file_error or entry.join_error or self.problem or entry.invitation_error
         if problem is None and self.node.config.topics.delivery.publish_only:
             problem = _health.STORES_NOTHING
@@ -225,10 +249,20 @@ class Keeper:
         if entry.ticket is not None and entry.join_error is not None:
             failure = _health.JoinFailure(entry.ticket._identify()[1], entry.join_error)
         problems = ([] if problem is None else [str(problem)]) + self._limits.problems
-        shown = _shown("; ".join(problems)) or None
+        warnings = tuple(map(shown, self._limits.warnings))
+        reasons = shown("; ".join(problems)) or None
         is_kept = not self.node.config.topics.delivery.publish_only
         contacts = None if entry.topic is None else self._recorders.get(entry.topic.id)
-        return Served(_shown(name), entry.topic, self._log, shown, failure=failure, is_kept=is_kept, contacts=contacts)
+        return Kept(
+            shown(name),
+            entry.topic,
+            self._log,
+            reasons,
+            failure=failure,
+            is_kept=is_kept,
+            warnings=warnings,
+            contacts=contacts,
+        )
 
     def _join(self, entry: _Entry, ticket: dtt.Ticket) -> None:
         entry.ticket, entry.tried_at = ticket, time.monotonic()
@@ -286,10 +320,6 @@ def _is_due(entry: _Entry) -> bool:
     """A refusal is final, but the owner may come back and the disk may recover."""
     is_transient = entry.join_error is not None and not isinstance(entry.join_error, dtt.RefusedError)
     return is_transient and time.monotonic() - entry.tried_at >= RETRY_INTERVAL
-
-
-def _shown(text: str) -> str:
-    return printable(_files.without_secrets(text))
 
 
 def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:

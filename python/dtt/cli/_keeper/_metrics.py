@@ -23,10 +23,10 @@ from urllib.parse import urlsplit
 import dtt
 from dtt import _stats, blocking
 from dtt.cli._keeper._contacts.table import HOUR
+from dtt.cli._keeper._kept import Kept
 from dtt.cli._keeper._page import assets, hosts, render
 from dtt.cli._shared import _health
 from dtt.cli._shared._exit import Failed
-from dtt.cli._shared._health import Served
 
 try:
     from prometheus_client.core import CollectorRegistry, CounterMetricFamily, GaugeMetricFamily, Metric
@@ -46,7 +46,7 @@ GAUGES = frozenset(
 #: How many connections are served at once, and how long each may be silent, in seconds.
 MAX_CONNECTIONS, TIMEOUT = 64, 10
 
-Topics = Callable[[], Sequence[Served]]
+Topics = Callable[[], Sequence[Kept]]
 
 
 @contextlib.contextmanager
@@ -95,18 +95,18 @@ class _Statistics(Collector):
         yield GaugeMetricFamily("dtt_healthy", "1 if dtt status exits with 0, or 0.", value=is_healthy)
 
 
-def _count_silent(served: Served) -> float:
+def _count_silent(served: Kept) -> float:
     """An unknown count must not pass for 0."""
-    if served.contacts is None:
+    now = int(time.time())
+    members = served.members(now)
+    if members is None:
         return math.nan
 
-    now = int(time.time())
-    members = served.contacts.members(served.name, now)
     count = len(members.silent(now - HOUR, now))
     return count if count or members.problem is None else math.nan
 
 
-def _complaints(topics: Sequence[Served], node: blocking.Node) -> list[str]:
+def _complaints(topics: Sequence[Kept], node: blocking.Node) -> list[str]:
     """The reasons may quote paths, so only ``dtt status`` shows them."""
     if not topics:
         return ["no topic"]

@@ -8,7 +8,7 @@ from typing import Any
 
 import dtt
 from dtt.cli._keeper._contacts import listing
-from dtt.cli._shared import _amounts, _content, _files, _key_file, _limits, _session
+from dtt.cli._shared import _amounts, _content, _files, _key_file, _limits, _notices, _session
 from dtt.cli._shared._control import client, record, wire
 from dtt.cli._shared._exit import NOBODY, TROUBLE, Failed
 from dtt.cli._shared._health import Health
@@ -33,6 +33,10 @@ def run(options: argparse.Namespace) -> int:
         return connection.holder, connection.ask("members" if options.members else "status")
 
     holder, status = client.retrying(ask, wire.SILENCE)
+    # A command of 0.1.11 sends no such field.
+    warnings: list[str] = status.get("warnings", [])
+    for warning in warnings:
+        _notices.tell(printable(warning))
     if options.members:
         return listing.show(status, options)
 
@@ -41,7 +45,7 @@ def run(options: argparse.Namespace) -> int:
         about = {"pid": holder.pid, "command": holder.command, "id": str(status["id"])}
         if "bridge" in status:
             about["bridge"] = status["bridge"]
-        _content.write_json({**about, "topics": status["topics"]})
+        _content.write_json({**about, "topics": status["topics"], "warnings": warnings})
     else:
         print(printable(f"{holder} runs as {status['id']}"), *map(_line, topics), sep="\n", flush=True)
         if "bridge" in status:

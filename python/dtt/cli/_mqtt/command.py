@@ -39,7 +39,7 @@ def run(options: argparse.Namespace) -> int:
 
         keeper.problem = not_connected(given.url)
         keeper.start(tickets, is_named=lambda _: True)
-        [served] = keeper.served()
+        [served] = keeper.present()
         if served.failure is not None:
             raise served.failure.error
 

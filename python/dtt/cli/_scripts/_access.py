@@ -15,6 +15,7 @@ from typing import Any
 
 import dtt
 from dtt import _wait, blocking
+from dtt.cli._scripts import _given_ids
 from dtt.cli._shared import _content, _ids, _job, _key_file, _options, _session, _system
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, REFUSED, Failed
@@ -152,8 +153,8 @@ def _keys(options: argparse.Namespace) -> dict[dtt.NodeId, str]:
         raise dtt.InvalidArgumentError("the standard input is named twice, but can be read only once")
     if options.command == "grant":
         # The list of one topic must not admit its removed keys to another one.
-        return _ids.listed(options.ids, options.ids_file, skipped_roles=("owner", "removed"))
-    return _ids.listed(options.ids, options.ids_file, may_be_empty=bool(options.names))
+        return _given_ids.listed(options.ids, options.ids_file, skipped_roles=("owner", "removed"))
+    return _given_ids.listed(options.ids, options.ids_file, may_be_empty=bool(options.names))
 
 
 def _raise_role(host: Host, invitation: dtt.Ticket, time_left: Callable[[], float | None], console: Console) -> None:

@@ -4,16 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import dtt
 from dtt._node import BaseNode
 from dtt._topic import BaseTopic
-
-if TYPE_CHECKING:
-    from dtt.cli._keeper._contacts.recorder import Recorder
 
 # A member tells a stranger nothing, so a key cannot know which of the two it is.
 NOT_LISTED = "this key is not on the list, or has met no member yet"
@@ -53,13 +49,13 @@ class Served:
     """None if it could not be joined."""
     log: str | os.PathLike[str] | None = None
     problem: str | None = None
-    """What is wrong with its ticket."""
+    """What is wrong with its ticket, or with the command's other files."""
     echo: Echo | None = None
     failure: JoinFailure | None = None
     is_kept: bool = False
     """Whether ``dtt keep`` or ``dtt mqtt`` stores the topic."""
-    contacts: Recorder | None = None
-    """Only ``dtt keep`` records them."""
+    warnings: tuple[str, ...] = ()
+    """What the operator should know about the command's files, although the topic works."""
 
 
 @dataclass(frozen=True)
@@ -92,6 +88,11 @@ def check(served: Served, node: BaseNode) -> Health:
         trouble += [KEY_IN_USE] if _is_key_in_use(served.topic) else []
         trouble += [NO_ADDRESS] if _lacks_address(node) else []
     return Health(served.name, role, stats.neighbors, stats.stored_bytes, stats.stored_oldest, stats.missed, trouble)
+
+
+def warnings(topics: Iterable[Served]) -> list[str]:
+    """A warning that concerns several topics stands once."""
+    return list(dict.fromkeys(warning for served in topics for warning in served.warnings))
 
 
 def _lacks_address(node: BaseNode) -> bool:

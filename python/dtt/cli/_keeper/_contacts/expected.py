@@ -1,14 +1,20 @@
-"""The operator's list of the devices that should report: the output of ``dtt list``, or a spreadsheet's version of it."""
+"""The operator's lists of the devices that should report, and what is wrong with them.
+
+A *problem* could hide a device, so it raises the alarm. A *warning* cannot, so a working list stays in use.
+"""
 
 from __future__ import annotations
 
-import csv
 import os
 import re
+import threading
+from collections.abc import Collection
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from dtt.cli._keeper._contacts.table import MAX_MEMBERS
-from dtt.cli._shared import _files, _ids, _options, _system
+from dtt.cli._shared import _files, _member_list, _system
+from dtt.cli._shared._member_list import Line, Row
 
 #: The subfolder of a keeper's folder that has a list for each ticket file, under the same name.
 FOLDER = "expected"
@@ -19,100 +25,185 @@ SUFFIXES = ("", ".csv", ".tsv", ".txt")
 #: A larger file is not read.
 MAX_BYTES = 4 << 20
 
-_ROLES = ("owner", "admin", "writer", "reader", "removed")
+#: A message names so many lines of a file.
+MAX_SHOWN = 10
+
+#: The names of the files that editors and spreadsheets make while a file is open.
+_TEMPORARY = re.compile(r"\..*|~\$.*|#.*#", re.DOTALL)
+
+#: The endings of a copy that is not meant to be in use.
+_BACKUPS = ("~", ".bak", ".old", ".orig")
 
 #: The name of each device that has one, by its id.
 Devices = dict[str, str | None]
 
 
-class ExpectedFile:
-    """One topic's list, which may come, change and go while the keeper runs."""
+@dataclass(frozen=True)
+class Expected:
+    """What the folder says about one topic."""
 
-    def __init__(self, folder: Path, ticket_name: str) -> None:
-        self.path = folder / FOLDER / ticket_name
-        self._parsed: tuple[bytes, Devices] | None = None
+    devices: Devices | None = None
+    """None if there is no list, or none that can be used."""
+    problems: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
-    def read(self) -> Devices | None:
-        """None if there is no list. Raises ValueError if there is one that cannot be used."""
+
+@dataclass(frozen=True)
+class _File:
+    version: object
+    content: Expected
+    """The file as a list."""
+    ids: frozenset[str] | None
+    """Whatever looks like an id in the file. None if the file cannot be read as text, as with a workbook."""
+
+
+class Lists:
+    """The folder, whose files may come, change and go while the keeper runs."""
+
+    def __init__(self, keeper_folder: Path, own_id: str) -> None:
+        self.folder = keeper_folder / FOLDER
+        self._own_id = own_id
+        self._lock = threading.Lock()
+        self._files: dict[str, _File] = {}
+
+    def read(self, tickets: Collection[str]) -> dict[str, Expected]:
+        """Takes the names of all ticket files. Only lists that have changed are read. Any thread may call this."""
+        with self._lock:
+            return self._read(tickets)
+
+    def _read(self, tickets: Collection[str]) -> dict[str, Expected]:
         try:
-            present = set(os.listdir(self.path.parent))
+            names = [name for name in sorted(os.listdir(self.folder)) if not _is_temporary(name, tickets)]
         except OSError as error:
             # A link's target may be on a disk that is not mounted yet.
-            if isinstance(error, FileNotFoundError) and not self.path.parent.is_symlink():
-                return None
-            raise ValueError(f"the folder {_files.shown(self.path.parent)}: {error.strerror}") from None
+            if isinstance(error, FileNotFoundError) and not self.folder.is_symlink():
+                return dict.fromkeys(tickets, Expected())
+            problem = f"the folder {_files.shown(self.folder)}: {error.strerror}"
+            return dict.fromkeys(tickets, Expected(problems=(problem,)))
 
-        names = sorted(present & {self.path.name + suffix for suffix in SUFFIXES})
+        self._files = {name: self._load(name) for name in names}
+        own = {ticket: [ticket + end for end in SUFFIXES if ticket + end in self._files] for ticket in tickets}
+        found = {ticket: self._choose(own[ticket]) for ticket in tickets}
+
+        for name in sorted(self._files.keys() - {name for names in own.values() for name in names}):
+            meant = [ticket for ticket in tickets if _stem(ticket) == _stem(name)]
+            for ticket in meant or tickets:
+                found[ticket] = self._add_stray(found[ticket], name, ticket if meant else None)
+        return found
+
+    def _choose(self, names: list[str]) -> Expected:
         if len(names) > 1:
-            raise ValueError(f"{_files.shown(self.path.parent)} has {' and '.join(names)}, but 1 list is possible")
-        if not names:
-            return None
+            problem = f"{_files.shown(self.folder)} has {' and '.join(names)}, but 1 list is possible"
+            return Expected(problems=(problem,))
+        return self._files[names[0]].content if names else Expected()
 
-        path = self.path.with_name(names[0])
+    def _add_stray(self, topic: Expected, name: str, ticket: str | None) -> Expected:
+        """Reports a file that belongs to no ticket. ``ticket`` is the one whose name it resembles, if any does."""
+        ids = self._files[name].ids
+        if name.endswith(_BACKUPS):
+            may_hide = False
+        elif topic.devices is None:
+            may_hide = ids is None or bool(ids) or ticket is not None
+        else:
+            # A spreadsheet may have saved the list's next version under another name.
+            may_hide = ticket is not None and bool((ids or frozenset()) - topic.devices.keys() - {self._own_id})
+
+        new_name = "its ticket file's name" if ticket is None else _files.shown(ticket)
+        remedy = f"delete it, or save the list as text under {new_name}"
+        report = f"{_files.shown(self.folder / name)} is ignored, since it belongs to no ticket file; {remedy}"
+        if may_hide:
+            return replace(topic, problems=(*topic.problems, report))
+        return replace(topic, warnings=(*topic.warnings, report))
+
+    def _load(self, name: str) -> _File:
+        path = self.folder / name
+        shown = f"the list {_files.shown(path)}"
         try:
-            return self._read(path)
+            version = _files.version(path.stat())
+            if name in self._files and self._files[name].version == version:
+                return self._files[name]
+
+            # Opening a pipe would block.
+            if not path.is_file():
+                raise ValueError("it is no regular file")
+            content = _system.read(str(path), MAX_BYTES)
         except (OSError, ValueError) as error:
-            raise ValueError(f"the list {_files.shown(path)} cannot be used: {error}") from None
+            return _File(None, Expected(problems=(f"{shown} cannot be used: {error}",)), None)
 
-    def _read(self, path: Path) -> Devices:
-        # Opening a pipe would block.
-        if not path.is_file():
-            raise ValueError("it is no regular file")
+        text = _files.displayed(content).lower()
+        ids = None if "\0" in text else frozenset[str](re.findall("[0-9a-f]{64}", text))
+        try:
+            devices, warnings = decode(content)
+            if devices.keys() == {self._own_id}:
+                raise ValueError("it has only this keeper's own id")
+        except ValueError as error:
+            return _File(version, Expected(problems=(f"{shown} cannot be used: {error}",)), ids)
+        return _File(version, Expected(devices, warnings=(f"{shown}: {_summary(warnings)}",) if warnings else ()), ids)
 
-        content = _system.read(str(path), MAX_BYTES)
-        # Checking thousands of keys would slow each scrape down.
-        if self._parsed is None or self._parsed[0] != content:
-            self._parsed = content, decode(content)
-        return self._parsed[1]
 
+def decode(content: bytes) -> tuple[Devices, list[Line]]:
+    """The devices and the warnings. Raises ValueError for wrong lines, since skipping one would end a device's alarm."""
+    members = _member_list.decode(content)
+    errors = members.errors
+    warnings = members.warnings
+    listed = {id.lower() for row in members.rows for id in row.ids}
 
-def decode(content: bytes) -> Devices:
-    """Raises ValueError at the first wrong line, since skipping that line would end a device's alarm."""
     devices: Devices = {}
-    is_first = True
-    for number, line in enumerate(re.split(r"\r\n|[\r\n]", _files.displayed(content)), 1):
-        # A spreadsheet saves an empty row as its separators, and may name the separator in a line of its own.
-        bare = line.strip(f"{_options.AROUND},;\x1a")
-        if not bare or bare.startswith(("#", "sep=")):
+    rows: dict[str, Row] = {}
+    for row in members.rows:
+        if row.further_id is not None and row.further_id != row.name.lower() and row.further_id not in listed:
+            errors.append(Line(row.number, f"the id {row.further_id} needs a line of its own"))
+        if row.role == "removed":
             continue
 
         try:
-            id, role, name = _fields(line.strip())
-            is_title = is_first and _is_title(id, line)
-            if not is_title and role != "removed":
-                devices[str(_ids.parse(id))] = name or None
-        except (ValueError, csv.Error) as error:
-            raise ValueError(f"line {number}: {error}") from None
+            id = _only_id(row)
+        except ValueError as error:
+            errors.append(Line(row.number, str(error)))
+            continue
 
-        is_first = False
+        first = rows.setdefault(id, row)
+        if first is not row:
+            repeated = f"the id stands in line {first.number} too"
+            # With another name, the row was meant for another device.
+            if row.name and devices[id] not in (None, row.name):
+                errors.append(Line(row.number, f"{repeated}, under another name"))
+            else:
+                warnings.append(Line(row.number, repeated))
+
+        devices[id] = devices.get(id) or row.name or None
         if len(devices) > MAX_MEMBERS:
-            raise ValueError(f"line {number}: {len(devices)} devices, the limit is {MAX_MEMBERS}")
+            raise ValueError(f"line {row.number}: {len(devices)} devices, the limit is {MAX_MEMBERS}")
 
+    for row in members.rows:
+        if row.role == "removed" and (other := rows.get(row.ids[0].lower())) is not None:
+            warnings.append(Line(row.number, f"the id is not removed in line {other.number}, so the device counts"))
+
+    if errors:
+        raise ValueError(_summary(errors))
     if not devices:
         raise ValueError("it has no device, and at least 1 is needed")
-    return devices
+    return devices, warnings
 
 
-def _is_title(first_field: str, line: str) -> bool:
-    """Neither a mangled id, such as 1.2E+63, nor an id in another column may pass for a title."""
-    return re.search(r"\d", first_field) is None and re.search("[0-9a-fA-F]{16}", line) is None
-
-
-def _fields(line: str) -> tuple[str, str, str]:
-    """The id, the role in lower case, and the name. The last two may be empty."""
-    if fields := _options.json_fields(line):
-        name = str(fields.get("name") or "").encode(errors="replace").decode()
-        return str(fields.get("id")), str(fields.get("role")).lower(), name
-
-    # The name may be any text, so only the sign after the id tells the separator.
-    separator = re.match(r"[^\s,;]* *([\t,;])", line)
-    if separator is None:
-        id, *rest = line.split()
-    else:
-        id, *rest = next(csv.reader([line], delimiter=separator[1], skipinitialspace=True))
-
-    words = [word.strip() for word in rest if word.strip()]
-    role = words.pop(0).lower() if words and words[0].lower() in _ROLES else ""
-    if words and not role and re.match("[0-9a-fA-F]{64}", words[0]):
+def _only_id(row: Row) -> str:
+    first, *others = row.keys()
+    if others:
         raise ValueError("the line has several ids, but each device needs a line of its own")
-    return id, role, " ".join(words)
+    return str(first)
+
+
+def _summary(lines: list[Line]) -> str:
+    shown = [f"line {number}: {cause}" for number, cause in sorted(lines)[:MAX_SHOWN]]
+    more = [f"and {len(lines) - MAX_SHOWN} more"] if len(lines) > MAX_SHOWN else []
+    return "; ".join(shown + more)
+
+
+def _is_temporary(name: str, tickets: Collection[str]) -> bool:
+    """The command line may name a ticket file that is hidden."""
+    return _TEMPORARY.fullmatch(name) is not None and not any(name == it + end for it in tickets for end in SUFFIXES)
+
+
+def _stem(name: str) -> str:
+    """The name without its endings, and without what a file manager adds to a copy."""
+    return re.split(r"[.~(]| - | copy", name.casefold(), maxsplit=1)[0].strip()

@@ -12,6 +12,15 @@ from dtt.cli._shared._exit import TROUBLE, Failed
 from dtt.cli._shared._printable import printable
 
 
+def describe(name: str, members: Members | None) -> dict[str, object]:
+    """One topic of a keeper's answer."""
+    if members is None:
+        return {"name": name, "members": None}
+
+    rows = [vars(row) for row in members.rows]
+    return {"name": name, "members": rows, "expected": sorted(members.expected or ()), "problem": members.problem}
+
+
 def show(answer: dict[str, Any], options: argparse.Namespace) -> int:
     """Prints a keeper's answer, and returns the exit code."""
     now = answer["now"]

@@ -10,7 +10,7 @@ from pathlib import Path
 import dtt
 from dtt import blocking
 from dtt.cli._keeper._contacts import saving, stored
-from dtt.cli._keeper._contacts.expected import Devices, ExpectedFile
+from dtt.cli._keeper._contacts.expected import FOLDER, Devices, Expected
 from dtt.cli._keeper._contacts.live import Listener, Span
 from dtt.cli._keeper._contacts.table import MAX_MEMBERS, Members, Table
 from dtt.cli._shared import _files
@@ -32,7 +32,6 @@ class Recorder:
         self.topic = topic
         self._own_id = own_id
         self._folder = folder
-        self._expected: dict[str, ExpectedFile] = {}
         self.table = Table({}, {})
 
         self._log = stored.LogReader(topic, own_id, self.table)
@@ -55,7 +54,7 @@ class Recorder:
         if self._saver.is_loaded and saved_cursor != self.table.cursor:
             self._saver.save()
 
-    def members(self, ticket_name: str, now: int) -> Members:
+    def members(self, ticket_name: str, expected: Expected, now: int) -> Members:
         """The members, without this keeper and without removed keys."""
         self._listener.refresh()
         listed: Devices = {}
@@ -66,21 +65,16 @@ class Recorder:
             listed = {str(key): access.names.get(key) for key in access.members}
             omitted.update(map(str, access.removed))
 
-        source = self._expected.setdefault(ticket_name, ExpectedFile(self._folder, ticket_name))
-        expected = problem = None
-        try:
-            expected = source.read()
-        except ValueError as error:
-            problem = str(error)
-
-        for key, name in (expected or {}).items():
+        for key, name in (expected.devices or {}).items():
             listed[key] = name or listed.get(key)
+
+        problem = "; ".join(expected.problems) or None
         # Either list also names the devices whose contacts are lost.
         if problem is None and not listed and (loss := self._saver.loss()) is not None:
-            problem = f"{loss}, or list the expected devices in {_files.shown(source.path)}"
+            problem = f"{loss}, or list the expected devices in {_files.shown(self._folder / FOLDER / ticket_name)}"
 
         rows = [row for row in self.table.rows(listed, now) if row.id not in omitted]
-        return Members(rows, None if expected is None else frozenset(expected), problem)
+        return Members(rows, None if expected.devices is None else frozenset(expected.devices), problem)
 
     def read_log_if_due(self, stored_bytes: int) -> None:
         """Takes the log's present size, and returns at once."""

@@ -11,9 +11,9 @@ from datetime import timedelta
 
 from dtt import blocking
 from dtt.cli._keeper._contacts.table import HOUR, HOURS, Members, Row
+from dtt.cli._keeper._kept import Kept
 from dtt.cli._keeper._page import assets
 from dtt.cli._shared import _amounts, _files, _health
-from dtt.cli._shared._health import Served
 from dtt.cli._shared._printable import printable
 
 #: How many members of each topic are shown, unless the reader asks for all.
@@ -23,12 +23,12 @@ MAX_ROWS = 100
 STATES = ("silent", "away", "connected")
 
 
-def page(node: blocking.Node, topics: Sequence[Served], shows_all: bool) -> str:
+def page(node: blocking.Node, topics: Sequence[Kept], shows_all: bool) -> str:
     now = int(time.time())
     summaries: list[str] = []
     tables: list[str] = []
     for served in topics:
-        members = Members([]) if served.contacts is None else served.contacts.members(served.name, now)
+        members = served.members(now) or Members([])
         summaries.append(_summary(node, served, members, now))
         if members.rows:
             tables.append(_members(served.name, members, now, shows_all))
@@ -51,7 +51,7 @@ def page(node: blocking.Node, topics: Sequence[Served], shows_all: bool) -> str:
 """
 
 
-def _summary(node: blocking.Node, served: Served, members: Members, now: int) -> str:
+def _summary(node: blocking.Node, served: Kept, members: Members, now: int) -> str:
     if served.problem is not None:
         # The reason may quote paths, or the content of a ticket file.
         served = dataclasses.replace(served, problem="there is a problem; dtt status shows the reason")

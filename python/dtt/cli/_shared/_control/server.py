@@ -46,6 +46,10 @@ class Holder:
         self.topics: Sequence[Served] = ()
         #: Gives the fields that the command adds to the answer for ``dtt status``.
         self.further_status: Callable[[], dict[str, object]] = dict
+        #: Gives the topics for ``dtt status``. A keeper adds what its files say at that moment.
+        self.present_topics: Callable[[], Sequence[Served]] = lambda: self.topics
+        #: Takes the Unix time, and gives the topics for ``dtt status --members``.
+        self.list_members: Callable[[int], list[dict[str, object]]] | None = None
         self._command, self._is_lasting = command, is_lasting
         self._name = f"process {os.getpid()} (dtt {command})"
         self._secret = secrets.token_hex(32)
@@ -189,8 +193,10 @@ class Holder:
                 raise self._refusal(subject, "")
             case ["status"]:
                 node = self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
-                topics = [dataclasses.asdict(_health.check(served, node)) for served in self.topics]
-                return {"id": node.id, "topics": topics, **self.further_status()}
+                present = self.present_topics()
+                topics = [dataclasses.asdict(_health.check(served, node)) for served in present]
+                warnings = _health.warnings(present)
+                return {"id": node.id, "topics": topics, "warnings": warnings, **self.further_status()}
             case ["members"]:
                 return self._members(self._admit(session, subject, Stage.SERVING, Stage.DRAINING))
             case ["copy"] if subject.kind == "log":
@@ -209,20 +215,12 @@ class Holder:
                 raise OSError(self._other_version())
 
     def _members(self, node: BaseNode) -> dict[str, object]:
-        if self._command != "keep":
+        if self.list_members is None:
             raise dtt.InvalidArgumentError(f"--members: only dtt keep has this list, and this is {self._name}")
 
-        topics: list[dict[str, object]] = []
-        for served in self.topics:
-            if served.contacts is None:
-                topics.append({"name": served.name, "members": None})
-                continue
-
-            members = served.contacts.members(served.name, int(time.time()))
-            rows = [vars(row) for row in members.rows]
-            expected = sorted(members.expected or ())
-            topics.append({"name": served.name, "members": rows, "expected": expected, "problem": members.problem})
-        return {"id": node.id, "now": int(time.time()), "topics": topics}
+        now = int(time.time())
+        warnings = _health.warnings(self.present_topics())
+        return {"id": node.id, "now": now, "topics": self.list_members(now), "warnings": warnings}
 
     def _admit(self, session: _Session, subject: Subject, *stages: Stage) -> BaseNode:
         with self._lock:

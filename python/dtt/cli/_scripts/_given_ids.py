@@ -1,0 +1,65 @@
+"""The ids that ``dtt grant`` and ``dtt remove`` are given."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import dtt
+from dtt.cli._shared import _files, _member_list, _notices, _options, _system
+from dtt.cli._shared._member_list import MemberList, Row
+from dtt.cli._shared._printable import printable
+
+
+def listed(
+    arguments: list[str], path: str | None, may_be_empty: bool = False, skipped_roles: tuple[str, ...] = ()
+) -> dict[dtt.NodeId, str]:
+    """The ids of the arguments and of a file, each with where it stands. The argument ``-`` is the standard input."""
+    found: dict[dtt.NodeId, str] = {}
+    for where, row in _rows(arguments, path):
+        if row.role in skipped_roles:
+            _notices.tell(f"{where} is skipped, since that key is listed as {row.role}")
+            continue
+
+        try:
+            keys = row.keys()
+        except ValueError as error:
+            raise dtt.InvalidArgumentError(f"{where}: {error}") from None
+        for key in keys:
+            found.setdefault(key, where)
+
+        if row.further_id is not None:
+            # In the output of `dtt list`, the name after the role may be any text, even another id.
+            if not row.role:
+                raise dtt.InvalidArgumentError(f"{where}: the id {row.further_id} needs a line of its own")
+            _notices.tell(f"{where}: the id {row.further_id} is taken for a part of the name")
+
+    if not found and not may_be_empty:
+        raise dtt.InvalidArgumentError("ID: none is given, at least 1 is needed, as an argument or in --ids-file")
+    return found
+
+
+def _rows(arguments: list[str], path: str | None) -> Iterator[tuple[str, Row]]:
+    for number, argument in enumerate(arguments, 1):
+        if argument == "-":
+            yield from _checked("the standard input", _read_file("ID", _system.STDIN), has_lines=True)
+        else:
+            yield from _checked(f"ID {number}", _member_list.read(argument), has_lines="\n" in argument)
+    if path is not None:
+        yield from _checked(_files.shown(path), _read_file("--ids-file", path), has_lines=True)
+
+
+def _read_file(option: str, path: str) -> MemberList:
+    with _options.naming(option, path):
+        return _member_list.decode(_system.read(path))
+
+
+def _checked(source: str, members: MemberList, has_lines: bool) -> list[tuple[str, Row]]:
+    def where(number: int) -> str:
+        return f"{source}, line {number}" if has_lines else source
+
+    if members.errors:
+        number, cause = members.errors[0]
+        raise dtt.InvalidArgumentError(f"{where(number)}: {cause}")
+    for number, cause in members.warnings:
+        _notices.tell(printable(f"{where(number)}: {cause}"))
+    return [(where(row.number), row) for row in members.rows]

@@ -1,0 +1,216 @@
+"""Lists of members as people and spreadsheets save them, for a keeper's alarm and for ``dtt grant``."""
+
+from __future__ import annotations
+
+import ast
+import json
+import os
+import random
+from pathlib import Path
+
+import pytest
+
+import dtt
+from dtt.cli import _shared
+from dtt.cli._keeper._contacts import expected
+from dtt.cli._scripts import _given_ids
+
+
+def device(number: int) -> str:
+    return str(dtt.SecretKey(number.to_bytes(32, "big")).id)
+
+
+PUMP, VALVE, RETIRED, KEEPER = map(device, (1, 2, 3, 20_000))
+NAME = "Pump #7, Süd"
+LISTS = {
+    "dtt list": f"{PUMP}\twriter\t{NAME}\n{VALVE}\treader\t\n{RETIRED}\tremoved\told\n",
+    "commas": f'ID,Role,Name\r\n{PUMP},Writer,"{NAME}"\r\n{VALVE},READER,\r\n,,\r\n{RETIRED},Removed,old\r\n',
+    "semicolons": f'sep=;\r"Gerät";"Rolle";"Name"\r"{PUMP.upper()}";"Writer";"{NAME}"\r"{VALVE}";;',
+    "typed": f"#TODO the cellar\n{PUMP}  {NAME}\n\n{VALVE}\n#{RETIRED},Writer\n",
+    "json": f"{json.dumps({'id': PUMP, 'role': 'writer', 'name': NAME})}\n{json.dumps({'id': VALVE, 'name': None})}",
+    "role last": f'ID,Name,Role\n{PUMP},"{NAME}",Writer\n{VALVE}\n{RETIRED},old,Removed\n',
+    "more columns": f"Asset ID\tName\tDevice ID\tRoom\n1\t{NAME}\t{PUMP}\tcellar\n2\t\t{VALVE}\troof\n",
+    "a gateway": f"Gateway;ID;Name\n{RETIRED};{PUMP};{NAME}\n{RETIRED};{VALVE};\n",
+    "appended": f"ID,Name,Role\n{VALVE},,Reader\n{PUMP}\twriter\t{NAME}\n",
+    "too few titles": f'ID,Name\n{PUMP},"{NAME}"\n{VALVE},Reader,\n{RETIRED},Removed,old\n',
+    "one title": f'Key\n{PUMP},"{NAME}"\n{VALVE},Reader\n',
+    "an empty column": f';{PUMP};Writer;"{NAME}"\n;{VALVE};;\n',
+    "one cell": f'"{PUMP};Writer;{NAME}"\n"{VALVE};Reader;"\n',
+}
+
+
+def granted(folder: Path, content: bytes) -> list[str]:
+    (folder / "ids").write_bytes(content)
+    return list(map(str, _given_ids.listed([], str(folder / "ids"), skipped_roles=("owner", "removed"))))
+
+
+@pytest.mark.parametrize("text", LISTS.values(), ids=LISTS)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+def test_the_forms_of_the_list(tmp_path: Path, text: str, encoding: str) -> None:
+    content = text.encode(encoding)
+    devices, warnings = expected.decode(content)
+    assert devices == {PUMP: NAME, VALVE: None}
+    assert ["Windows-1252" in it.text for it in warnings] == [True] * (encoding == "cp1252" and not text.isascii())
+    assert set(granted(tmp_path, content)) == {PUMP, VALVE}
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        (PUMP[:-1], "line 1: .* is no id"),
+        ("1.23E+63,writer,pump", "line 1: .* is no id"),
+        (f"pump,{PUMP}", "line 1: 'pump' is no id"),
+        ("ID,Name\n,pump", "line 2: the id is empty"),
+        (",Writer,pump", "line 1: the id is empty"),
+        ("\twriter\tpump", "line 1: the id is empty"),
+        (",cellar", "line 1: the id is empty"),
+        ("TBD,cellar", "line 1: 'tbd' is no id"),
+        ("ordered,Writer,door key", "line 1: 'ordered' is no id"),
+        ("ordered,pump-8", "line 1: 'ordered' is no id"),
+        (",Writer,pump\nID,Role,Name", "line 1: the line has a role"),
+        *((f"ID,Name\n{it},pump", "line 2: .*formula") for it in ("#N/A", '"#REF!"', "#NV", "#DIV/0!", "#¿NOMBRE?")),
+        ("#N/A", "line 1: .*formula"),
+        (f"Name,ID\n#3,{PUMP}", "line 2: the line may be a comment"),
+        (f"New ID,Old ID\n{PUMP},{RETIRED}", "line 1: several columns"),
+        (f"{PUMP},the pump in the north cellar{RETIRED},pump-8", f"line 1: the id {RETIRED} needs a line"),
+        (f"ID,Room\n{PUMP},cellar{RETIRED}", f"line 2: the id {RETIRED} needs a line"),
+        (f"{PUMP} {RETIRED[:-1]}", "line 1: .* is no id"),
+        (json.dumps({"id": KEEPER, "topics": [{"name": "fleet", "members": []}]}), "line 1: .*output of dtt status"),
+        ("PK\3\4\0\0", "save it as CSV"),
+    ],
+)
+def test_no_wrong_line_is_skipped(tmp_path: Path, text: str, cause: str) -> None:
+    content = f"{text}\n{VALVE}\n".encode()
+    with pytest.raises(ValueError, match=cause):
+        expected.decode(content)
+    with pytest.raises(dtt.InvalidArgumentError, match=cause):
+        granted(tmp_path, content)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        (f"{PUMP} {VALVE}", "line 1: the line has several ids"),
+        (f"{PUMP},pump-7\n{PUMP.upper()},pump-8", "line 2: the id stands in line 1 too, under another name"),
+        (f"{PUMP},Writer,pump-7{VALVE},Writer,pump-8", "line 1: .* needs a line of its own"),
+        ("ID,Role,Name", "no device"),
+        (f"{PUMP}\n" + 12 * "1\n", "line 2: .*line 11: [^;]*; [^;]*; and 2 more"),
+    ],
+)
+def test_what_only_a_list_of_expected_devices_refuses(text: str, cause: str) -> None:
+    with pytest.raises(ValueError, match=cause):
+        expected.decode(text.encode())
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "cause"),
+    [
+        (f"{PUMP},pump\n{PUMP},pump", 2, "stands in line 1"),
+        (f"{PUMP},Writer,pump\n{PUMP},Removed,pump", 2, "the device counts"),
+        (f"Our devices, May 2027\nID,Name\n{PUMP},pump", 1, "above the title row"),
+        (f"Gerät;Bezeichnung\n{PUMP};pump", 1, "skipped as a title"),
+        (f"ID,Role,Name\n{PUMP},Remvoed,pump", 2, "'Remvoed' is no role"),
+    ],
+)
+def test_a_slip_that_hides_no_device_is_a_warning(text: str, line: int, cause: str) -> None:
+    devices, [warning] = expected.decode(text.encode())
+    assert (devices, warning.number, cause in warning.text) == ({PUMP: "pump"}, line, True)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{PUMP},{VALVE} #{RETIRED}",
+        f"{PUMP}#old {RETIRED}\n,{VALVE},",
+        f"'{PUMP}','writer'\n<{VALVE}> reader, x\n{RETIRED} removed, lost",
+        f"{PUMP},{VALVE},writer\n{RETIRED},removed # lost",
+        json.dumps({"id": PUMP, "topics": [{"name": "fleet", "trouble": []}]}) + f"\n{VALVE}",
+    ],
+)
+def test_typed_lists_for_grant(tmp_path: Path, text: str) -> None:
+    assert granted(tmp_path, text.encode()) == [PUMP, VALVE]
+
+
+def read(folder: Path, files: dict[str, str]) -> dict[str, expected.Expected]:
+    (folder / "expected").mkdir(exist_ok=True)
+    for name, text in files.items():
+        (folder / "expected" / name).write_text(text)
+    return expected.Lists(folder, KEEPER).read(["family.ticket", "work"])
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "without_list", "with_list"),
+    [
+        ("family.csv", VALVE, "problems", "problems"),
+        ("Family (1).csv", PUMP, "problems", "warnings"),
+        ("family.xlsx", "PK\0", "problems", "warnings"),
+        ("devices.csv", VALVE, "problems", "warnings"),
+        ("family.ticket.bak", VALVE, "warnings", "warnings"),
+        ("README", "Lists go here.", "warnings", "warnings"),
+        ("work.old.csv", VALVE, None, None),
+        (".~lock.family.ticket.csv#", "ann", None, None),
+        ("~$family.xlsx", "\0", None, None),
+    ],
+)
+def test_a_file_of_no_ticket(tmp_path: Path, name: str, text: str, without_list: str, with_list: str) -> None:
+    for files, kind in ({name: text}, without_list), ({"family.ticket.csv": PUMP}, with_list):
+        found = read(tmp_path, files)["family.ticket"]
+        reports = {"problems": found.problems, "warnings": found.warnings}
+        assert [key for key in reports if reports[key]] == ([kind] if kind else [])
+        assert not kind or f"{name} is ignored" in reports[kind][0]
+    assert found.devices == {PUMP: None}
+
+
+@pytest.mark.parametrize("name", [RETIRED, f"replaces {RETIRED}", f"#{RETIRED}", "0004A30B001C0530"])
+def test_a_name_may_mention_an_id(name: str) -> None:
+    assert expected.decode(f"{PUMP}\twriter\t{name}".encode()) == ({PUMP: name}, [])
+
+
+def test_a_list_needs_another_device_than_the_keeper(tmp_path: Path) -> None:
+    found = read(tmp_path, {"work": KEEPER, "family.ticket": f"{KEEPER}\towner\n{PUMP}\twriter"})
+    assert "only this keeper's own id" in found["work"].problems[0]
+    assert found["family.ticket"] == expected.Expected({KEEPER: None, PUMP: None})
+
+
+def test_the_limits_of_the_list(tmp_path: Path) -> None:
+    full = "".join(f"{device(number)}\n" for number in range(1, 10_001))
+    assert len(read(tmp_path, {"work": full.ljust(4 << 20)})["work"].devices or {}) == 10_000
+
+    for text, limit in (full + device(10_001), "10000"), (full.ljust((4 << 20) + 1), "4194304"):
+        [problem] = read(tmp_path, {"work": text})["work"].problems
+        assert f"the limit is {limit}" in problem
+
+
+def test_a_linked_folder_that_is_not_there_is_no_missing_list(tmp_path: Path) -> None:
+    lists = expected.Lists(tmp_path, KEEPER)
+    assert lists.read(["fleet"]) == {"fleet": expected.Expected()}
+
+    lists.folder.symlink_to("not mounted")
+    assert "No such file" in lists.read(["fleet"])["fleet"].problems[0]
+
+
+def test_cycles_of_fuzzed_lists_are_refused_or_can_be_shown() -> None:
+    chance = random.Random(1)
+    pieces = [b"", b'"', b",", b";", b"\t", b"\r", b"\0", b"\xff", b"\x1c", b"{", b"#", b" ", b"\\ud800", b"[" * 2000]
+    outcomes = set()
+    for _ in range(100 * int(os.environ.get("DTT_CYCLES", "20"))):
+        content = bytearray(chance.choice(list(LISTS.values())).encode())
+        for _ in range(chance.randrange(1, 4)):
+            place = chance.randrange(len(content))
+            content[place : place + chance.randrange(4)] = chance.choice(pieces)
+
+        try:
+            devices, _ = expected.decode(bytes(content))
+        except ValueError:
+            outcomes.add("refused")
+        else:
+            outcomes.add("taken")
+            assert devices and set(devices) <= {PUMP, VALVE, RETIRED}
+            assert all(name is None or name.encode() for name in devices.values())
+    assert outcomes == {"refused", "taken"}
+
+
+def test_the_shared_modules_import_from_no_command() -> None:
+    trees = [ast.parse(path.read_bytes()) for path in Path(_shared.__file__).parent.rglob("*.py")]
+    modules = {node.module or "" for tree in trees for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
+    assert {module.split(".")[2] for module in modules if module.startswith("dtt.cli.")} == {"_shared"}
