@@ -14,7 +14,11 @@ from test_cli import free_port
 from test_cli_guide import end_group
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/fleets.md"
-PROGRAMS = {"dtt": f'exec "{sys.executable}" -m dtt "$@"', "scp": 'cp "../${1%:*}/${1#*:}" "$2"'}
+PROGRAMS = {
+    "dtt": f'exec "{sys.executable}" -m dtt "$@"',
+    "python3": f'exec "{sys.executable}" "$@"',
+    "scp": 'flags=-p; if [ "$1" = -r ]; then flags=-R; shift; fi; cp $flags "../${1%:*}/${1#*:}" "$2"',
+}
 
 
 class Machine:
@@ -65,3 +69,9 @@ def test_the_guide(tmp_path: Path) -> None:
                 machines[name].run("until dtt status --dir keeper; do kill -0 $!; sleep 1; done")
             else:
                 assert output == re.findall("^# prints: (.*)", block, re.MULTILINE), block
+
+        office, sensor = (machines[name].run("dtt id --key-file key")[0] for name in ("office", "pump-7"))
+        waiting = (tmp_path / "south/waiting").read_text()
+        assert office in waiting and sensor not in waiting
+        for keeper in "south", "spare":
+            assert (tmp_path / keeper / "keeper/expected/fleet").read_text() == f"{sensor},pump-7\n"

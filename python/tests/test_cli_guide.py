@@ -83,6 +83,9 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
     # A backup before the first message, and three restores.
     [start] = [place for place, (_, content) in enumerate(blocks) if "enable --now dtt-keep" in content]
     blocks.insert(start + 1, ("server", f"({dict(blocks)[f'{tmp_path}/usr/local/sbin/dtt-backup']})"))
+    [backup] = [place for place, (_, content) in enumerate(blocks) if "systemctl start dtt-backup" in content]
+    expected = tmp_path / "var/lib/dtt/expected"
+    blocks.insert(backup, ("laptop", f"mkdir {expected} && dtt id --key-file key > {expected}/team"))
     blocks += 2 * [block for block in blocks if "dtt.broken" in block[1]]
     with contextlib.ExitStack() as stack:
         for place, content in blocks:
@@ -107,6 +110,7 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
                 assert output.splitlines()[-1] == line, content
 
     assert len(list(tmp_path.glob("var/lib/dtt.broken.*/dtt/messages"))) == 3
+    assert (expected / "team").read_text(), "each restore keeps the list of expected devices"
     limits = re.findall("the limits of each topic are (.*)", (tmp_path / "journal").read_text())
     assert limits == 4 * ["log.keep=365d and log.size=1024MiB"], "each restore keeps the limits"
     for secret in "laptop/ticket", "laptop/invitation", "phone/invitation", "phone/ticket", "var/lib/dtt/tickets/team":
