@@ -25,6 +25,7 @@ from test_cli_scripts import messages
 
 import dtt
 from dtt import blocking, cli
+from dtt.cli._keeper._contacts import expected as expected_lists
 from dtt.cli._shared import _health
 
 #: The byte that each member's secret key repeats.
@@ -241,3 +242,29 @@ def test_a_keeper_has_its_contacts_and_the_limits_inside_its_log(folder: Path) -
     fields = ("last_seen", "last_message")
     listed = {it["id"]: [datetime.fromisoformat(it[field]).timestamp() for field in fields] for it in members}
     assert listed == expected
+
+
+@pytest.mark.parametrize("folder", releases_with("contacts"), indirect=True)
+def test_a_keeper_has_its_expected_devices_and_the_cursor_of_its_contacts(folder: Path) -> None:
+    contacts = folder / "contacts"
+    written = json.loads((contacts / "contacts.json").read_text())
+    for name, devices in written["lists"].items():
+        assert expected_lists.decode((contacts / "lists" / name).read_bytes())[0] == devices, name
+
+    def members(*flags: str) -> dict[str, str | None]:
+        status = dtt_command("status", "--dir", str(contacts / "keeper"), "--members", "--json", *flags)
+        assert status.stderr == ""
+        return {it["id"]: it["name"] for it in json.loads(status.stdout)["topics"][0]["members"]}
+
+    words = ["keep", "--dir", "keeper", "--no-lan", "--bootstrap", NO_DHT, "ticket"]
+    with subprocess.Popen([*DTT, *words], cwd=contacts, stderr=subprocess.PIPE) as keeper:
+        try:
+            says(keeper, "the limits of each topic")
+            listed, silent = members(), members("--silent", "2999-01-01T00:00Z")
+        finally:
+            keeper.terminate()
+            keeper.wait(PATIENCE)
+
+    assert (listed, silent) == (written["members"], written["lists"]["spreadsheet"])
+    assert listed.keys() == {written["ids"][name] for name in ("early", "late", "never")}
+    assert not list(contacts.glob("keeper/members/*.lost"))
