@@ -53,7 +53,7 @@ class _Generator(Draft):
 
         # A job on the steady link comes first, since the contract's rule 8 does not cover what follows an interruption.
         jobs: dict[Callable[[], None], float] = {self.photos: 4, self.burst: 2, self.large_values: 1, self.requests: 2}
-        interruptions: dict[Callable[[], None], float] = {self.outage: 1, self.outages: 1}
+        interruptions: dict[Callable[[], None], float] = {self.short_outage: 1, self.repeated_outages: 1}
         # On a slower link, the handshakes alone would fill a background sync.
         if self.rate >= 32_000:
             interruptions[self.background_syncs] = 2
@@ -128,12 +128,12 @@ class _Generator(Draft):
         self.add(self.phone, "restore_link")
         return author
 
-    def outage(self) -> None:
+    def short_outage(self) -> None:
         """The time of a short text shows how soon the talk resumes."""
         author = self.publish_during_outage(size=100)
         self.add(author, "await_delivery", served=True, timeout=self.patience(100))
 
-    def outages(self) -> None:
+    def repeated_outages(self) -> None:
         """After a first outage, the link never works for long enough to carry a whole photo."""
         size = self.fitting_photos()[-1]
         author = self.publish_during_outage(size)
