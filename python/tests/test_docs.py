@@ -19,13 +19,14 @@ from dtt import blocking
 from dtt.cli._chat import _messages
 
 ROOT = Path(__file__).parents[2]
-INTRODUCTIONS = ["docs/languages/python.md", "README.md", "python/README.md"]
+INTRODUCTIONS = ["docs/languages/python.md", "python/README.md"]
 DOCUMENTS = [*INTRODUCTIONS, "docs/guides/offline.md", "docs/guides/secrets.md"]
 # Each of these pages has programs that need no partner, and whose comments say what they print.
 SELF_CONTAINED = [
     *sorted(f"docs/concepts/{page.name}" for page in ROOT.glob("docs/concepts/*.md")),
     "docs/guides/recipes.md",
     "docs/what-is-safe.md",
+    "README.md",
 ]
 HEAD = "import dtt\nNODE = dtt.Testnet.node_config_for({!r})\n"
 

@@ -7,7 +7,6 @@ import os
 import re
 import select
 import signal
-import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -122,25 +121,21 @@ def prepare_as_make_demo_does(clone: Path) -> None:
 def test_the_first_screen_of_the_readme(tmp_path: Path) -> None:
     readme = (ROOT / "README.md").read_text()
     blocks = re.findall(r"^```\w+\n(.*?)^```", readme, flags=re.MULTILINE | re.DOTALL)
-    two_commands, program, settings, offline = blocks[:4]
+    two_commands, program, script = blocks[:3]
     assert two_commands == "make demo\nmake test\n"
     prepare_as_make_demo_does(tmp_path)
     (tmp_path / "hello.py").write_text(program)
 
-    # The reader's own testnet may be running at the README's port.
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.bind(("127.0.0.1", 0))
-        script = settings + offline.replace("16881", str(probe.getsockname()[1]))
-    environment = os.environ | {"PYTHONPATH": "", "PYTHONUNBUFFERED": ""}
+    environment = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "SECRET")}
     done = subprocess.run(
-        ["bash", "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=2 * PATIENCE
+        ["bash", "-ec", script], cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=2 * PATIENCE
     )
-    greetings = set(re.findall(r"^hello from \w+$", done.stdout, flags=re.MULTILINE))
-    assert (done.returncode, len(greetings)) == (0, 2), done
+    assert (done.returncode, done.stdout, done.stderr) == (0, "door open\n", "")
+    assert "# prints: door open" in program
 
 
 def test_the_chat_of_the_readme(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    ticket, first, second = (line for line in shell_blocks("README.md")[3] if "dtt " in line)
+    ticket, first, second = (line for line in shell_blocks("README.md")[2] if "dtt " in line)
     with contextlib.ExitStack() as stack:
         terminals = Terminals(testnet, tmp_path, stack)
         terminals.run("here", ticket)
