@@ -10,17 +10,17 @@ use std::{
         Arc, Condvar, Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
+    time::Instant,
 };
 
-use dtt_core::{Topic, TopicId, sync::Unpoisoned};
+use dtt_core::sync::Unpoisoned;
 
 use crate::{
     answering::{Callback, wait_for},
     error::Result,
 };
 
-type SharedCallback = Arc<dyn Callback + Send + Sync>;
+pub(crate) type SharedCallback = Arc<dyn Callback + Send + Sync>;
 
 /// A callback that has ended.
 struct Ended {
@@ -157,99 +157,6 @@ impl Drop for Registration {
 
 fn is_released(callback: &SharedCallback) -> bool {
     callback.is_released_by(Instant::now())
-}
-
-/// The handlers and rotations of one topic.
-pub(crate) type TopicCallbacks = Mutex<Vec<Arc<Registration>>>;
-
-/// Each handle that keeps a topic open has one. The topic's callbacks end with the last one.
-///
-/// The engine's own count of references would not do, since its tasks hold a topic for moments too.
-#[derive(Debug, Default)]
-pub struct TopicUse(Mutex<Option<Arc<TopicCallbacks>>>);
-
-impl TopicUse {
-    pub(crate) fn new(callbacks: Arc<TopicCallbacks>) -> Self {
-        Self(Mutex::new(Some(callbacks)))
-    }
-
-    /// Keeps a callback registered until the topic's last use has ended.
-    pub fn keep(&self, registration: Arc<Registration>) {
-        let callbacks = self.0.lock().unpoisoned();
-        let Some(callbacks) = &*callbacks else { return };
-
-        let mut kept = callbacks.lock().unpoisoned();
-        kept.retain(|earlier| !Arc::ptr_eq(earlier, &registration) && !earlier.is_released());
-        kept.push(registration);
-    }
-
-    /// For a queue that is closed, and so no longer keeps its topic open.
-    pub fn end(&self) {
-        self.0.lock().unpoisoned().take();
-    }
-
-    /// Like [`Self::end`]. If this was the topic's last use, it stops the handlers, and returns those that still run.
-    pub fn end_handlers(&self) -> Option<RunningHandlers> {
-        let callbacks = self.0.lock().unpoisoned().take()?;
-        let callbacks = Arc::into_inner(callbacks)?;
-        let callbacks = callbacks.lock().unpoisoned();
-
-        let mut running = Vec::new();
-        for handler in callbacks.iter().map(|registration| &registration.0).filter(|callback| callback.is_handler()) {
-            handler.stop();
-            if handler.is_running() {
-                running.push(handler.clone());
-            }
-        }
-        (!running.is_empty()).then(|| RunningHandlers(running))
-    }
-}
-
-/// What a join holds until it has returned, since the program may free the topic's other handles meanwhile.
-///
-/// The calling thread or its pending call owns it, and the join's task has only a weak reference. So the thread that gives a join up is
-/// the one that ends these callbacks, and can wait for them.
-#[derive(Debug)]
-pub struct JoinUse {
-    /// Set if the id alone tells which topic is meant.
-    pub(crate) topic_id: Option<TopicId>,
-    pub(crate) topics: Mutex<Vec<TopicUse>>,
-    /// Keeps an open topic from closing before the join's task has found it.
-    pub(crate) _open: Vec<Arc<Topic>>,
-    /// The rotation of the join's options, which the program may free meanwhile too.
-    pub(crate) rotation: Option<Arc<Registration>>,
-}
-
-impl JoinUse {
-    /// Holds a topic that the join has found or opened.
-    pub fn add(&self, topic: TopicUse) {
-        self.topics.lock().unpoisoned().push(topic);
-    }
-
-    /// Leaves the rotation to the handle that the join returns.
-    pub fn pass_to(&self, handle: &TopicUse) {
-        if let Some(rotation) = &self.rotation {
-            handle.keep(rotation.clone());
-        }
-    }
-}
-
-/// Handlers that are stopped, and whose last calls have not returned.
-pub struct RunningHandlers(Vec<SharedCallback>);
-
-impl fmt::Debug for RunningHandlers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RunningHandlers").finish_non_exhaustive()
-    }
-}
-
-impl RunningHandlers {
-    /// Waits without a limit until the handlers are released.
-    pub fn wait(&self) {
-        for handler in &self.0 {
-            while !handler.is_released_by(Instant::now() + Duration::from_secs(3600)) {}
-        }
-    }
 }
 
 /// Registers a callback that the engine simply drops when it is done with it. Drop the notice right after that callback.

@@ -9,14 +9,16 @@
 //! - [`Watch`]: the changes of retained values, for the same readers. [`RequestQueue`] is the same for requests.
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
+//! - [`ending`]: waiting for the callbacks that end with a freed handle. [`holders`] counts the handles of each topic for that wait.
 //! - [`closing`]: what the languages add to closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`join_target`]: which topic a program means, and how it joins it.
 //! - [`access`]: invitations and grants, with or without a name.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
-//! Each file uses only those before it: error, fork, exit, signals, descriptor, runtime, dispatch, foreign, owned and closing, bell, call,
-//! answering, listening, queue, watch and requests. `access`, `hex`, `log`, `place` with `peek`, and `sent_at` stand alone.
+//! Each file uses only those before it: error, fork, exit, signals, descriptor, runtime, dispatch, foreign, owned, bell, answering, ending,
+//! weak_list, holders, call, listening, queue, watch and requests. `access`, `closing`, `hex`, `log`, `join_target` with `peek`, and
+//! `sent_at` stand alone.
 //! On Windows, `windows` takes the place of fork, signals and descriptor.
 
 pub mod access;
@@ -36,6 +38,7 @@ mod foreign;
 #[cfg(unix)]
 pub mod fork;
 mod hex;
+pub mod holders;
 pub mod join_target;
 mod listening;
 #[cfg(test)]
@@ -54,6 +57,7 @@ pub mod signals;
 #[cfg(test)]
 mod support_test;
 mod watch;
+mod weak_list;
 #[cfg(windows)]
 mod windows;
 

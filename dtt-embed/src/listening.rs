@@ -4,7 +4,7 @@
 //! pool. Otherwise a few hundred listeners that block would use up the pool, and the engine would stop.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::VecDeque,
     fmt,
     sync::{
         Arc, Condvar, Mutex, MutexGuard, Weak,
@@ -14,18 +14,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Event, Events, Topic, TopicId, sync::Unpoisoned};
+use dtt_core::{Event, Events, Topic, sync::Unpoisoned};
 use tokio::sync::oneshot;
 
 use crate::{
     answering::{Answerer, Answering, Callback, inside, wait_for},
     bell::Bell,
-    ending::{JoinUse, Registration, TopicCallbacks, TopicUse},
+    ending::Registration,
     error::Result,
     exit,
+    holders::Holders,
     owned::Owned,
     runtime,
     signals::Mask,
+    weak_list::{alive, remember},
 };
 
 /// The most events that are taken from the engine's queue at once.
@@ -273,23 +275,15 @@ impl Drop for Done {
 pub struct Listeners {
     listening: Mutex<Vec<Weak<Listening>>>,
     answering: Mutex<Vec<Weak<Answering>>>,
-    /// By the number of the topic.
-    callbacks: Mutex<HashMap<u64, UsedTopic>>,
-    /// Locked after `callbacks`.
-    joins: Mutex<Vec<Weak<JoinUse>>>,
-    /// The rotations that the syncs in progress hold together. Locked before `callbacks`.
-    syncing: Mutex<Weak<TopicCallbacks>>,
-    handles: Mutex<Vec<Weak<Topic>>>,
-}
-
-/// A topic that the program has used. It is still in use if `callbacks` can be upgraded.
-#[derive(Debug)]
-struct UsedTopic {
-    id: TopicId,
-    callbacks: Weak<TopicCallbacks>,
+    holders: Holders,
 }
 
 impl Listeners {
+    /// The handles and calls with which these callbacks end.
+    pub fn holders(&self) -> &Holders {
+        &self.holders
+    }
+
     /// Adds a listener, unless its queue is closed already: that close may have finished waiting.
     pub(crate) fn add(
         &self,
@@ -304,76 +298,6 @@ impl Listeners {
         let listening = Listening::new(topic, bell, events);
         remember(&mut list, &listening);
         Ok(listening)
-    }
-
-    /// For a new handle that keeps this topic open.
-    pub fn use_topic(&self, topic: &Topic) -> TopicUse {
-        let mut topics = self.callbacks.lock().unpoisoned();
-        if let Some(callbacks) = topics.get(&topic.instance()).and_then(|used| used.callbacks.upgrade()) {
-            return TopicUse::new(callbacks);
-        }
-
-        let callbacks = Arc::default();
-        topics.retain(|_, earlier| earlier.callbacks.strong_count() > 0);
-        topics.insert(topic.instance(), UsedTopic { id: *topic.id(), callbacks: Arc::downgrade(&callbacks) });
-
-        // A join that still waits may have opened this topic.
-        for join in alive(&self.joins) {
-            if join.topic_id.as_ref() == Some(topic.id()) {
-                join.add(TopicUse::new(Arc::clone(&callbacks)));
-            }
-        }
-        TopicUse::new(callbacks)
-    }
-
-    /// For a new handle of the topic itself. While the handle keeps the result, a join can take hold of the topic without waiting.
-    pub fn share(&self, topic: &Topic) -> Arc<Topic> {
-        let shared = Arc::new(topic.clone());
-        remember(&mut self.handles.lock().unpoisoned(), &shared);
-        shared
-    }
-
-    /// For a join that begins. With a `topic_id`, the join holds that topic from now on, whether it is open already or is opened later.
-    pub fn begin_join(&self, topic_id: Option<TopicId>, rotation: Option<Arc<Registration>>) -> Arc<JoinUse> {
-        let mut open = alive(&self.handles);
-        open.retain(|topic| Some(*topic.id()) == topic_id);
-        let join = Arc::new(JoinUse { topic_id, topics: Mutex::default(), _open: open, rotation });
-        let topics = self.callbacks.lock().unpoisoned();
-        for used in topics.values().filter(|used| Some(used.id) == topic_id) {
-            if let Some(callbacks) = used.callbacks.upgrade() {
-                join.add(TopicUse::new(callbacks));
-            }
-        }
-        remember(&mut self.joins.lock().unpoisoned(), &join);
-        drop(topics);
-
-        // A sync finds its topics on another thread, so it may still find this join's.
-        let syncing = self.syncing.lock().unpoisoned().upgrade();
-        if let Some(rotations) = syncing {
-            join.pass_to(&TopicUse::new(rotations));
-        }
-        join
-    }
-
-    /// For a sync, which keeps all of the node's topics open. The topics need their rotations until then, but not their handlers.
-    pub fn use_rotations(&self) -> TopicUse {
-        let mut syncing = self.syncing.lock().unpoisoned();
-        if let Some(rotations) = syncing.upgrade() {
-            return TopicUse::new(rotations);
-        }
-
-        // The joins come first, since a join that returns meanwhile passes its rotation to its topic.
-        let mut rotations: Vec<_> = alive(&self.joins).iter().filter_map(|join| join.rotation.clone()).collect();
-        let topics: Vec<_> =
-            self.callbacks.lock().unpoisoned().values().filter_map(|used| used.callbacks.upgrade()).collect();
-        for callbacks in topics {
-            let callbacks = callbacks.lock().unpoisoned();
-            rotations.extend(callbacks.iter().filter(|registration| !registration.0.is_handler()).cloned());
-        }
-
-        let rotations = Arc::new(Mutex::new(rotations));
-        *syncing = Arc::downgrade(&rotations);
-        TopicUse::new(rotations)
     }
 
     /// Like [`crate::answer_requests`], and closing waits for the answerer. Fails if the topic is closed.
@@ -405,13 +329,4 @@ impl Listeners {
         let answering = answering.iter().filter(|one| is_meant(one.topic)).map(|one| &**one as &dyn Callback);
         wait_for(&listening.chain(answering).collect::<Vec<_>>(), deadline)
     }
-}
-
-fn remember<T>(list: &mut Vec<Weak<T>>, one: &Arc<T>) {
-    list.retain(|known| known.strong_count() > 0);
-    list.push(Arc::downgrade(one));
-}
-
-fn alive<T>(list: &Mutex<Vec<Weak<T>>>) -> Vec<Arc<T>> {
-    list.lock().unpoisoned().iter().filter_map(Weak::upgrade).collect()
 }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use dtt_core::Topic;
-use dtt_embed::{Listeners, Next, Queue, ReadLog, closing, ending::TopicUse, exit};
+use dtt_embed::{Listeners, Next, Queue, ReadLog, closing, exit, holders::TopicUse};
 
 use super::{
     callback::{Callback, dtt_event_callback_t},
@@ -45,17 +45,17 @@ impl Opaque for dtt_events_t {
 
 impl dtt_events_t {
     pub(super) fn new(topic: &Topic, listeners: Arc<Listeners>) -> Self {
-        let usage = listeners.use_topic(topic);
+        let usage = listeners.holders().use_topic(topic);
         Self(Queue::new(topic, listeners), usage)
     }
 
     pub(super) fn of_log(topic: &Topic, read: impl ReadLog, listeners: Arc<Listeners>) -> Outcome<Self> {
-        let usage = listeners.use_topic(topic);
+        let usage = listeners.holders().use_topic(topic);
         Ok(Self(Queue::of_log(topic, read, listeners)??, usage))
     }
 
     pub(super) fn of_members(topic: &Topic, listeners: Arc<Listeners>) -> Outcome<Self> {
-        let usage = listeners.use_topic(topic);
+        let usage = listeners.holders().use_topic(topic);
         Ok(Self(Queue::of_members(topic, listeners)??, usage))
     }
 

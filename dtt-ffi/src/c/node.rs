@@ -178,7 +178,7 @@ impl dtt_node_t {
         sync: impl FnOnce(Node) -> F + Send + 'static,
     ) -> Outcome<SyncReport> {
         let _deferring = defer_waits();
-        let rotations = self.listeners.use_rotations();
+        let rotations = self.listeners.holders().use_rotations();
         let found = self.run((), sync);
         if found.as_ref().is_err_and(|fault| fault.status == dtt_status_t::DTT_EMPTY) {
             use_topic_while_pending(|| rotations);
@@ -213,13 +213,13 @@ impl dtt_node_t {
 
         // Without its id, a topic can be held only once the engine has returned it. That has to come before the wait for a neighbor.
         let neighbor_timeout = joining.timeout.take_if(|_| topic_id.is_none());
-        let usage = self.listeners.begin_join(topic_id, rotation);
+        let usage = self.listeners.holders().begin_join(topic_id, rotation);
         let weak_usage = Arc::downgrade(&usage);
         let listeners = self.listeners.clone();
         let open = move |node| async move {
             let topic = join(node, joining.over(engine)).await?;
             if let Some(usage) = weak_usage.upgrade() {
-                usage.add(listeners.use_topic(&topic));
+                usage.add(listeners.holders().use_topic(&topic));
             }
             if let Some(limit) = neighbor_timeout {
                 topic.joined_within(limit).await?;

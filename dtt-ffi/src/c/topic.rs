@@ -13,8 +13,8 @@ use dtt_core::{EndpointAddr, EndpointId, Protocol, Topic, parse};
 use dtt_embed::{
     Listeners,
     call::{spawn, try_now, use_topic_while_pending},
-    ending::TopicUse,
     exit,
+    holders::TopicUse,
 };
 
 use super::{
@@ -39,7 +39,7 @@ pub struct dtt_topic_t {
     pub(super) topic: Topic,
     pub(super) listeners: Arc<Listeners>,
     pub(super) usage: TopicUse,
-    /// What a join of the same topic takes hold of.
+    /// Lets a concurrent join keep this topic open.
     _shared: Option<Arc<Topic>>,
 }
 
@@ -49,7 +49,9 @@ impl Opaque for dtt_topic_t {
 
 impl dtt_topic_t {
     pub(super) fn new(topic: Topic, listeners: Arc<Listeners>) -> Self {
-        Self { usage: listeners.use_topic(&topic), _shared: Some(listeners.share(&topic)), topic, listeners }
+        let usage = listeners.holders().use_topic(&topic);
+        let shared = listeners.holders().share(&topic);
+        Self { topic, listeners, usage, _shared: Some(shared) }
     }
 
     /// A copy for a call in the background, which does not count among the program's handles.
@@ -90,11 +92,11 @@ impl dtt_topic_t {
         outcome(try_now((self.topic.instance(), data), begin)).inspect_err(|fault| self.note_pending(fault))
     }
 
-    /// Otherwise the destructor of the last handle would wait for callbacks that the pending call still needs.
+    /// Counts a pending call as a holder of the topic, so that freeing the last handle does not end the callbacks that the call needs.
     fn note_pending(&self, fault: &Fault) {
         // After any other status, such as DTT_BUSY, a pending call is not the one on this topic.
         if fault.status == DTT_EMPTY {
-            use_topic_while_pending(|| self.listeners.use_topic(&self.topic));
+            use_topic_while_pending(|| self.listeners.holders().use_topic(&self.topic));
         }
     }
 

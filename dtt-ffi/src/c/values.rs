@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::{Error, Value};
-use dtt_embed::{Watch, ending::TopicUse, exit, representable};
+use dtt_embed::{Watch, exit, holders::TopicUse, representable};
 
 use super::{
     call,
@@ -224,7 +224,7 @@ pub unsafe extern "C" fn dtt_topic_watch(
     entry(error, || {
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
         let watch = Watch::new(&topic.topic, handle::text(filter, "filter")?)??;
-        out.give(dtt_watch_t(Arc::new(watch), topic.listeners.use_topic(&topic.topic)));
+        out.give(dtt_watch_t(Arc::new(watch), topic.listeners.holders().use_topic(&topic.topic)));
         Ok(())
     })
 }
