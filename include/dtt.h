@@ -585,6 +585,9 @@ typedef struct dtt_node_t dtt_node_t;
 // What has become of a removed key's messages. It never changes, and any thread may read it.
 typedef struct dtt_removal_t dtt_removal_t;
 
+// A callback that answers a topic's requests until this handle is freed: dtt_topic_serve. It does not keep the topic open.
+typedef struct dtt_request_handler_t dtt_request_handler_t;
+
 // A request of another member, which belongs to the program. Any thread may answer it, at any time. It does not keep the topic open.
 typedef struct dtt_request_t dtt_request_t;
 
@@ -1583,7 +1586,7 @@ uint64_t dtt_member_since_ms(const dtt_member_t *member);
 // Sends a request to one member, and waits for its response. Nobody else can read either. `member` is its id, of
 // DTT_ID_LEN bytes.
 //
-// The member answers with a handler (dtt_topic_on_request), and need not be a neighbor. If any member with a handler
+// The member answers with a handler (dtt_topic_serve), and need not be a neighbor. If any member with a handler
 // will do, use dtt_topic_request_any. `timeout_ms` may be DTT_FOREVER. Read the response with dtt_answer_data, and
 // free it with dtt_answer_free.
 //
@@ -1646,9 +1649,31 @@ const uint8_t *dtt_answer_data(const dtt_answer_t *answer,
 // Frees an answer. NULL is fine. Any thread, also in a forked child.
 void dtt_answer_free(dtt_answer_t *answer);
 
+// Makes the library call a function for each request of another member, until the program frees the resulting handle.
+//
+// It returns at once. To end the handler and leave the topic open, call dtt_request_handler_free, and then dtt_callbacks_wait. The
+// handle does not keep the topic open. The handler also ends when the topic closes, or when another callback or queue takes the
+// topic's requests. The handle has to be freed in those cases too.
+//
+// The library calls `destructor` (which may be NULL) with `userdata` exactly once: when the handler has ended, and every call has
+// returned. If this function fails, it does not call the destructor. The limits are those of dtt_topic_on_request.
+//
+// Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_serve(dtt_topic_t *topic,
+                             dtt_request_callback_t callback,
+                             void *userdata,
+                             dtt_destructor_t destructor,
+                             dtt_request_handler_t **out,
+                             dtt_error_t **error);
+
+// Ends a handler and frees its handle, and never waits. The handler gets no further request. Calls that have begun may still run, and
+// their answers still count: dtt_callbacks_wait waits for those calls. Until the topic has another handler, members that ask get
+// DTT_UNSUPPORTED after a second. NULL is fine. Any thread, also inside the handler.
+void dtt_request_handler_free(dtt_request_handler_t *handler);
+
 // Makes the library call a function for each request of another member of a version 2 topic, from now on. This does not keep the topic
 // open. Another callback replaces the present one, for all handles of the topic. Without one, members that ask get DTT_UNSUPPORTED
-// after a second.
+// after a second. If `userdata` may have to be freed while the topic is still open, use dtt_topic_serve instead.
 //
 // The library calls `destructor` (which may be NULL) with `userdata` exactly once: when the topic is closed or has another callback,
 // and every call has returned. If this function fails, it does not call the destructor. When dtt_topic_close or dtt_node_close has
@@ -1961,13 +1986,14 @@ void dtt_call_free(dtt_call_t *call);
 //
 // A thread ends:
 // - a topic's request handlers and its rotation, by freeing the last handle, queue or watch that keeps the topic open. Options of a join
-//   keep their callbacks until they are freed too. A rotation is in use until its topic has closed.
+//   keep their callbacks until they are freed too. This function does not wait for the topic to close.
+// - a handler of dtt_topic_serve, by freeing that handler's handle.
 // - the present and the replaced callbacks of a dtt_call_t, by freeing that handle.
 // - the callbacks whose last holder was a join or a sync of a dtt_call_t, by freeing that handle. This function then also waits until the
 //   library has stopped the handle's pending call.
 // - the log's callback, by replacing it.
 //
-// For the callback of a queue, use dtt_events_close. Inside a handler, a queue's callback or a destructor, this function does not wait.
+// For the callback of a queue, use dtt_events_close. Inside any callback or destructor, this function does not wait.
 // `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT (a callback is still in use, and later calls do not wait for it).
 dtt_status_t dtt_callbacks_wait(uint64_t timeout_ms,
                                 dtt_error_t **error);

@@ -966,11 +966,27 @@ private:
     detail::handle<dtt_requests_t, dtt_requests_free> handle_;
 };
 
+// The function that topic::serve has given to a topic. It answers requests for as long as this object lives. This object does not keep the
+// topic open.
+//
+// The destructor, or an assignment, ends the handler and leaves the topic open. It waits up to 10 s until the function's calls have
+// returned and the function is destroyed. Inside a callback it does not wait.
+class [[nodiscard]] request_handler {
+public:
+    // Has no function. Assign this to end a handler early.
+    request_handler() noexcept = default;
+    explicit request_handler(dtt_request_handler_t *owned) noexcept : handle_(owned) {}
+    dtt_request_handler_t *get() const noexcept { return handle_.get(); }
+
+private:
+    detail::waiting_handle<dtt_request_handler_t, dtt_request_handler_free> handle_;
+};
+
 namespace detail {
 
-// Gives a handler of requests to a topic, or to the options of a join.
-template <class S, class T, class F>
-void set_handler(S setter, T *target, F function) {
+// Gives a handler of requests to a topic, or to the options of a join. `out` is for a setter that has a result.
+template <class S, class T, class F, class... Out>
+void set_handler(S setter, T *target, F function, Out... out) {
     const waits_at_return waiting;
     auto owned = std::make_unique<F>(std::move(function));
     detail::call(
@@ -994,7 +1010,7 @@ void set_handler(S setter, T *target, F function) {
                 // The member is told that there is no answer.
             }
         },
-        static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); });
+        static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); }, out...);
     owned.release();
 }
 
@@ -1314,7 +1330,7 @@ public:
 
     // Sends a request to one member, and waits for its response. Nobody else can read either.
     //
-    // The member answers with a handler (topic::on_request), and need not be a neighbor. If any member with a handler
+    // The member answers with a handler (topic::serve), and need not be a neighbor. If any member with a handler
     // will do, use topic::request_any.
     //
     // A request is sent at most once. After DTT_TIMEOUT, DTT_LOST or DTT_CLOSED, the handler may have acted. After
@@ -1350,10 +1366,20 @@ public:
         std::copy_n(dtt_answer_member(answer.get()), response.member.size(), response.member.begin());
         return response;
     }
-    // Calls the function for each request of another member. It takes a const dtt::request & and returns the answer, as text or bytes.
-    // Or it takes a dtt::request by value and returns nothing: then it may keep the request and answer later. Several calls run at
-    // once, each on a thread of its own. If the function throws, the member gets REFUSED with the exception's text. The function is
-    // destroyed after the last call. The destructor that ends the topic waits up to 10 s for that: see the comment on this class.
+    // Calls the function for each request of another member, until the result is destroyed: see dtt_topic_serve.
+    //
+    // The function takes a const dtt::request & and returns the answer, as text or bytes. Or it takes a dtt::request by value and returns
+    // nothing: then it may keep the request and answer later. Several calls run at once, each on a thread of its own. If the function
+    // throws, the member gets REFUSED with the exception's text.
+    template <class F>
+    request_handler serve(F function) const {
+        dtt_request_handler_t *out = nullptr;
+        detail::set_handler(dtt_topic_serve, handle_.get(), std::move(function), &out);
+        return request_handler(out);
+    }
+    // Like serve, for a function that answers until the topic ends or gets another handler. Any other topic object, queue or watch keeps
+    // the function in use, so the function must not refer to an object that those can outlive. The destructor that ends the topic waits
+    // up to 10 s until the function is destroyed: see the comment on this class.
     template <class F>
     void on_request(F function) const {
         detail::set_handler(dtt_topic_on_request, handle_.get(), std::move(function));

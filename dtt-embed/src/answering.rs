@@ -29,9 +29,15 @@ thread_local! {
 pub(crate) fn inside<T>(mask: Mask, call: impl FnOnce() -> T) -> T {
     mask.apply();
     dispatch::mark_program_thread();
-    INSIDE.set(true);
+    in_callback(call)
+}
+
+/// Runs a callback of the application on this thread. Meanwhile the thread waits for no callback, since it could wait for itself.
+pub fn in_callback<T>(call: impl FnOnce() -> T) -> T {
+    // A handler that calls the library may cause a call of the log's function on its own thread.
+    let was_inside = INSIDE.replace(true);
     let result = call();
-    INSIDE.set(false);
+    INSIDE.set(was_inside);
     result
 }
 

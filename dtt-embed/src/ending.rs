@@ -17,7 +17,9 @@ use dtt_core::sync::Unpoisoned;
 
 use crate::{
     answering::{Callback, wait_for},
+    dispatch,
     error::Result,
+    signals::Mask,
 };
 
 pub(crate) type SharedCallback = Arc<dyn Callback + Send + Sync>;
@@ -63,9 +65,9 @@ pub fn run_destructor(destructor: impl FnOnce()) {
     IN_DESTRUCTOR.set(was_in_destructor);
 }
 
-/// Waits until the callbacks that this thread has ended since a mark are released. Handlers among them get no further request. It does
-/// not wait inside a callback or its destructor, or once the process exits. After a timeout, no later call waits for the same callbacks
-/// again.
+/// Waits until the callbacks that this thread has ended since a mark are released. It stops them first, so that it waits only for
+/// running calls and for destructors. It does not wait inside a callback or its destructor, or once the process exits. After a timeout, no
+/// later call waits for the same callbacks again.
 pub fn wait_for_ended(since: Mark, deadline: Instant) -> Result {
     // If freeing a handle has run this destructor, the wait that follows finds these callbacks too.
     if IN_DESTRUCTOR.get() {
@@ -81,7 +83,10 @@ pub fn wait_for_ended(since: Mark, deadline: Instant) -> Result {
     }
 
     wait_for(&callbacks, deadline).inspect_err(|_| {
-        tracing::warn!(target: "dtt::callback", "a callback is still in use, although its handles are freed");
+        // The program's log function may need a lock that this thread holds, so another thread calls it.
+        let warn =
+            || tracing::warn!(target: "dtt::callback", "a callback is still in use, although its handles are freed");
+        dispatch::submit(Mask::for_c(), Box::new(warn));
     })
 }
 
@@ -144,6 +149,16 @@ impl Registration {
     pub fn is_released(&self) -> bool {
         is_released(&self.0)
     }
+
+    /// A second use of the same callback. A thread that drops either one can wait for the callback.
+    pub fn another(&self) -> Self {
+        Self(self.0.clone())
+    }
+
+    /// Prevents further calls of a handler. Calls that have begun may still run.
+    pub fn stop(&self) {
+        self.0.stop();
+    }
 }
 
 impl Drop for Registration {
@@ -161,7 +176,13 @@ fn is_released(callback: &SharedCallback) -> bool {
 
 /// Registers a callback that the engine simply drops when it is done with it. Drop the notice right after that callback.
 pub fn register() -> (ReleaseNotice, Registration) {
-    let release = Arc::<Release>::default();
+    register_with_stop(|| {})
+}
+
+/// Like [`register`], for a callback that the engine may keep while it is idle. A thread that is about to wait for the callback calls
+/// `stop`, which has to take the callback from the engine without waiting.
+pub fn register_with_stop(stop: impl Fn() + Send + Sync + 'static) -> (ReleaseNotice, Registration) {
+    let release = Arc::new(Release { is_done: Mutex::new(false), changed: Condvar::new(), stop: Box::new(stop) });
     (ReleaseNotice(release.clone()), Registration(release))
 }
 
@@ -176,10 +197,16 @@ impl Drop for ReleaseNotice {
     }
 }
 
-#[derive(Debug, Default)]
 struct Release {
     is_done: Mutex<bool>,
     changed: Condvar,
+    stop: Box<dyn Fn() + Send + Sync>,
+}
+
+impl fmt::Debug for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Release").finish_non_exhaustive()
+    }
 }
 
 impl Callback for Release {
@@ -188,8 +215,9 @@ impl Callback for Release {
         *self.changed.wait_timeout_while(self.is_done.lock().unpoisoned(), rest, |is_done| !*is_done).unpoisoned().0
     }
 
-    /// The calls go on, since a closing topic needs its rotation to hand over its last messages.
-    fn stop(&self) {}
+    fn stop(&self) {
+        (self.stop)();
+    }
 
     /// Calls are not counted, so any time before the release may have one.
     fn is_running(&self) -> bool {

@@ -49,6 +49,11 @@ impl<T: Send + Sync> Foreign<T> {
         self.object.as_ref().filter(|_| !exit::has_begun())
     }
 
+    /// Drops a reference on another thread. If it is the last one, the object's destructor cannot hold up the caller.
+    pub fn release_in_background(self: Arc<Self>) {
+        dispatch::submit(self.mask, Box::new(move || drop(self)));
+    }
+
     /// Uses the object from any thread, and waits for the result. `None` if the process exits, or if the system has no thread for it.
     pub fn call<R: Send + 'static>(self: &Arc<Self>, call: impl FnOnce(&T) -> R + Send + 'static) -> Option<R> {
         let object = self.get()?;

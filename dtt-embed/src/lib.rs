@@ -61,7 +61,7 @@ mod weak_list;
 #[cfg(windows)]
 mod windows;
 
-pub use answering::{Answerer, answer_requests};
+pub use answering::{Answerer, answer_requests, in_callback};
 pub use call::Call;
 pub use dispatch::mark_program_thread;
 pub use dtt_core::sync::Unpoisoned;

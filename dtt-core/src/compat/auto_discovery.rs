@@ -124,7 +124,7 @@ impl Topic {
         let parts = Parts::new(context, CancellationToken::new())?;
         let stack = foreign_gossip::subscribe(gossip, &parts).await?;
         let closer = Closer::new(&parts);
-        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep, closer);
+        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep, None, closer);
 
         if !async_bootstrap {
             topic.joined().await?;

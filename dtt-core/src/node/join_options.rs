@@ -1,4 +1,4 @@
-use std::{path::PathBuf, time::Duration};
+use std::{fmt::Debug, path::PathBuf, sync::Arc, time::Duration};
 
 use iroh::EndpointId;
 
@@ -17,6 +17,7 @@ pub struct JoinOptions {
     pub(crate) config: Option<TopicConfig>,
     pub(crate) options: Options,
     pub(crate) rotation: Option<RotationHandle>,
+    pub(crate) held_while_open: Option<Arc<dyn Debug + Send + Sync>>,
     pub(crate) nick: Option<String>,
     pub(crate) status: Option<Vec<u8>>,
     pub(crate) handler: Option<Handler>,
@@ -95,6 +96,13 @@ impl JoinOptions {
     /// A secret rotation that the application provides. All members of the topic must use the same one.
     pub fn rotation(mut self, rotation: RotationHandle) -> Self {
         self.rotation = Some(rotation);
+        self
+    }
+
+    /// Not for programs: if this join opens its topic, the topic keeps the object until it begins to close.
+    #[doc(hidden)]
+    pub fn hold_while_open(mut self, object: Arc<dyn Debug + Send + Sync>) -> Self {
+        self.held_while_open = Some(object);
         self
     }
 }

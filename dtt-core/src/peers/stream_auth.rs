@@ -140,9 +140,10 @@ impl StreamAuth {
         self.0.number
     }
 
-    /// Whether both have the same secret and rotation. Each join of a managed topic has its own admission.
+    /// Whether a topic that is joined again may go on with its earlier authenticator. Each join of a managed topic has its own admission.
+    /// The rotation has to be the same object, since the program may release the rotation of a closed topic.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.0.keys.same(&other.0.keys) && self.admission().is_none()
+        self.0.keys.has_same_root_and_rotation_object(&other.0.keys) && self.admission().is_none()
     }
 
     /// The header of a stream that this node opens in this period. `None` if the connection is gone, or if the rotation failed.

@@ -33,7 +33,7 @@ use crate::{
     config::{AddressHints, Protocol},
     dht::Dht,
     discovery::{Context, Keys, MessageHash, TopicState},
-    events::{Events, Keep, Queue, Status},
+    events::{Events, Queue, Status},
     stats::{DhtHealth, TopicStats},
     transport::address_ranking,
     wire::{TopicId, v2::Ticket},
@@ -80,8 +80,6 @@ struct Inner {
     close_timeout: Duration,
     closer: Closer,
     runtime: Spawner,
-    /// What the topic runs on, such as its node.
-    _keep: Keep,
 }
 
 impl Drop for Inner {

@@ -78,7 +78,12 @@ impl RotationHandle {
     /// Whether both are the very same rotation object, or have the same identity.
     #[cfg(feature = "net")]
     pub(crate) fn same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || self.0.identity().is_some_and(|one| other.0.identity() == Some(one))
+        self.is_same_object(other) || self.0.identity().is_some_and(|one| other.0.identity() == Some(one))
+    }
+
+    #[cfg(feature = "net")]
+    pub(crate) fn is_same_object(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
     }
 }
 

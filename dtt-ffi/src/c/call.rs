@@ -7,7 +7,7 @@ use std::{
     task::{Poll, Wake},
 };
 
-use dtt_embed::{Call, Foreign, Unpoisoned, call, ending::Registration, runtime, signals::Mask};
+use dtt_embed::{Call, Foreign, Unpoisoned, call, ending::Registration, in_callback, runtime, signals::Mask};
 
 use super::{
     entry::{Outcome, entry, release},
@@ -93,7 +93,7 @@ struct Function(extern "C" fn(*mut c_void), Userdata);
 
 impl Wake for Function {
     fn wake(self: Arc<Self>) {
-        (self.0)(self.1.pointer());
+        in_callback(|| (self.0)(self.1.pointer()));
     }
 }
 

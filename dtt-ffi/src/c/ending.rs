@@ -18,13 +18,14 @@ const LONGEST_WAIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 ///
 /// A thread ends:
 /// - a topic's request handlers and its rotation, by freeing the last handle, queue or watch that keeps the topic open. Options of a join
-///   keep their callbacks until they are freed too. A rotation is in use until its topic has closed.
+///   keep their callbacks until they are freed too. This function does not wait for the topic to close.
+/// - a handler of dtt_topic_serve, by freeing that handler's handle.
 /// - the present and the replaced callbacks of a dtt_call_t, by freeing that handle.
 /// - the callbacks whose last holder was a join or a sync of a dtt_call_t, by freeing that handle. This function then also waits until the
 ///   library has stopped the handle's pending call.
 /// - the log's callback, by replacing it.
 ///
-/// For the callback of a queue, use dtt_events_close. Inside a handler, a queue's callback or a destructor, this function does not wait.
+/// For the callback of a queue, use dtt_events_close. Inside any callback or destructor, this function does not wait.
 /// `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT (a callback is still in use, and later calls do not wait for it).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_callbacks_wait(timeout_ms: u64, error: *mut *mut dtt_error_t) -> dtt_status_t {

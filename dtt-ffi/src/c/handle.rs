@@ -239,6 +239,13 @@ impl Userdata {
         registration
     }
 
+    /// Like [`Self::register`]: see [`ending::register_with_stop`].
+    pub(super) fn register_with_stop(&mut self, stop: impl Fn() + Send + Sync + 'static) -> Registration {
+        let (notice, registration) = ending::register_with_stop(stop);
+        self.notice = Some(notice);
+        registration
+    }
+
     pub(super) fn pointer(&self) -> *mut c_void {
         self.pointer
     }

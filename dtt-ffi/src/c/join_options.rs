@@ -2,12 +2,12 @@
 
 use std::{
     ffi::{c_char, c_void},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
-use dtt_core::{JoinOptions, RotationHandle, parse, sync::Unpoisoned};
-use dtt_embed::{ending::Registration, join_target::Joining};
+use dtt_core::{JoinOptions, parse, sync::Unpoisoned};
+use dtt_embed::join_target::Joining;
 
 use super::{
     config::dtt_config_t,
@@ -16,7 +16,7 @@ use super::{
     handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
     ids::DTT_ID_LEN,
     requests::{Handler, dtt_request_callback_t},
-    rotation::{CallbackRotation, dtt_rotation_t},
+    rotation::{OwnRotation, dtt_rotation_t},
     status::dtt_status_t::{self, *},
 };
 
@@ -31,8 +31,8 @@ pub(super) struct Settings {
     pub(super) engine: JoinOptions,
     pub(super) joining: Joining,
     pub(super) handler: Option<Handler>,
-    /// The callback of the rotation in `engine`.
-    pub(super) rotation: Option<Arc<Registration>>,
+    /// It takes the place of a schedule in `engine`.
+    pub(super) rotation: Option<OwnRotation>,
 }
 
 impl Opaque for dtt_join_options_t {
@@ -134,11 +134,7 @@ pub unsafe extern "C" fn dtt_join_options_set_rotation(
 ) -> dtt_status_t {
     change(options, error, |settings| {
         let derive = rotation.ok_or_else(|| Fault::new(DTT_NULL, "rotation: it is NULL"))?;
-        let mut userdata = Userdata::new(userdata, destructor);
-        settings.rotation = Some(Arc::new(userdata.register()));
-
-        let rotation = RotationHandle::new(CallbackRotation::new(derive, userdata));
-        settings.engine = settings.engine.clone().rotation(rotation);
+        settings.rotation = Some(OwnRotation::new(derive, Userdata::new(userdata, destructor)));
         Ok(())
     })
 }

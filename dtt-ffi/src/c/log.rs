@@ -8,6 +8,7 @@ use std::{
 use dtt_embed::{
     Unpoisoned,
     ending::Registration,
+    in_callback,
     log::{self, LEVELS, Level, Sink},
 };
 
@@ -92,7 +93,9 @@ fn sink(
     let sink: Sink = Arc::new(move |level, target, text| {
         let [target, text] =
             [target, &text].map(|text| CString::new(text.replace('\0', "\u{FFFD}")).unwrap_or_default());
-        userdata.call(move |userdata| callback(userdata.pointer(), number(level), target.as_ptr(), text.as_ptr()));
+        userdata.call(move |userdata| {
+            in_callback(|| callback(userdata.pointer(), number(level), target.as_ptr(), text.as_ptr()));
+        });
     });
     (sink, registration)
 }

@@ -211,6 +211,12 @@ impl dtt_node_t {
             None => Settings::default(),
         };
 
+        let engine = match &rotation {
+            Some(rotation) => rotation.over(engine),
+            None => engine,
+        };
+        let rotation = rotation.map(|rotation| rotation.registration);
+
         // Without its id, a topic can be held only once the engine has returned it. That has to come before the wait for a neighbor.
         let neighbor_timeout = joining.timeout.take_if(|_| topic_id.is_none());
         let usage = self.listeners.holders().begin_join(topic_id, rotation);

@@ -8,7 +8,9 @@ use std::{
 };
 
 use dtt_core::{EndpointId, HandlerPermit, Request, parse};
-use dtt_embed::{Answerer, Foreign, RequestQueue, Unpoisoned, request_any_options, signals::Mask};
+use dtt_embed::{
+    Answerer, Foreign, RequestQueue, Unpoisoned, ending::Registration, request_any_options, signals::Mask,
+};
 
 use super::{
     call,
@@ -69,6 +71,19 @@ impl Drop for dtt_requests_t {
     }
 }
 
+/// A callback that answers a topic's requests until this handle is freed: dtt_topic_serve. It does not keep the topic open.
+pub struct dtt_request_handler_t(Registration);
+
+impl Opaque for dtt_request_handler_t {
+    const NAME: &'static str = "dtt_request_handler_t";
+}
+
+impl Drop for dtt_request_handler_t {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}
+
 /// The library calls this function for each request of another member. The request belongs to the program: answer it with
 /// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Each call has a thread of
 /// its own, so several run at once. It may block, and may call any dtt function, also those that close and free. It must not throw.
@@ -92,12 +107,24 @@ impl Handler {
         Ok(Self { function, userdata: Arc::new(Userdata::new(userdata, destructor).into_foreign()) })
     }
 
-    /// Answers the requests of this topic from now on.
-    pub(super) fn serve(&self, topic: &dtt_topic_t) -> Outcome {
+    /// Answers the requests of this topic from now on, at most until the topic's last holder is freed.
+    pub(super) fn serve(&self, topic: &dtt_topic_t) -> Outcome<Arc<Registration>> {
         let answerer = Function { handler: self.clone(), limit: topic.topic.max_message_size() };
-        let registration = topic.listeners.answer_requests(&topic.topic, answerer)??;
-        topic.usage.keep(Arc::new(registration));
-        Ok(())
+        let registration = Arc::new(topic.listeners.answer_requests(&topic.topic, answerer)??);
+        topic.usage.keep(registration.clone());
+        Ok(registration)
+    }
+
+    /// Like [`Self::serve`], for a handler that nothing else has. If this fails, the destructor is not called.
+    fn serve_only(self, topic: &dtt_topic_t) -> Outcome<Arc<Registration>> {
+        let begun = self.serve(topic);
+        if begun.is_err() {
+            // The answerer is gone, so this is the last reference, and the destructor must not run.
+            if let Some(userdata) = Arc::into_inner(self.userdata) {
+                mem::forget(userdata);
+            }
+        }
+        begun
     }
 }
 
@@ -123,7 +150,7 @@ impl Answerer for Function {
 /// Sends a request to one member, and waits for its response. Nobody else can read either. `member` is its id, of
 /// DTT_ID_LEN bytes.
 ///
-/// The member answers with a handler (dtt_topic_on_request), and need not be a neighbor. If any member with a handler
+/// The member answers with a handler (dtt_topic_serve), and need not be a neighbor. If any member with a handler
 /// will do, use dtt_topic_request_any. `timeout_ms` may be DTT_FOREVER. Read the response with dtt_answer_data, and
 /// free it with dtt_answer_free.
 ///
@@ -249,9 +276,46 @@ pub unsafe extern "C" fn dtt_answer_free(answer: *mut dtt_answer_t) {
     drop(handle::take(answer));
 }
 
+/// Makes the library call a function for each request of another member, until the program frees the resulting handle.
+///
+/// It returns at once. To end the handler and leave the topic open, call dtt_request_handler_free, and then dtt_callbacks_wait. The
+/// handle does not keep the topic open. The handler also ends when the topic closes, or when another callback or queue takes the
+/// topic's requests. The handle has to be freed in those cases too.
+///
+/// The library calls `destructor` (which may be NULL) with `userdata` exactly once: when the handler has ended, and every call has
+/// returned. If this function fails, it does not call the destructor. The limits are those of dtt_topic_on_request.
+///
+/// Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_serve(
+    topic: *mut dtt_topic_t,
+    callback: dtt_request_callback_t,
+    userdata: *mut c_void,
+    destructor: dtt_destructor_t,
+    out: *mut *mut dtt_request_handler_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let out = Out::new(out, "out")?;
+        let topic = handle::borrow(topic, "topic")?;
+        let registration = Handler::new(callback, userdata, destructor)?.serve_only(topic)?;
+        // The topic keeps its own registration, so that freeing either handle lets a thread wait for the callback.
+        out.give(dtt_request_handler_t(registration.another()));
+        Ok(())
+    })
+}
+
+/// Ends a handler and frees its handle, and never waits. The handler gets no further request. Calls that have begun may still run, and
+/// their answers still count: dtt_callbacks_wait waits for those calls. Until the topic has another handler, members that ask get
+/// DTT_UNSUPPORTED after a second. NULL is fine. Any thread, also inside the handler.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_request_handler_free(handler: *mut dtt_request_handler_t) {
+    release(|| drop(handle::take(handler)));
+}
+
 /// Makes the library call a function for each request of another member of a version 2 topic, from now on. This does not keep the topic
 /// open. Another callback replaces the present one, for all handles of the topic. Without one, members that ask get DTT_UNSUPPORTED
-/// after a second.
+/// after a second. If `userdata` may have to be freed while the topic is still open, use dtt_topic_serve instead.
 ///
 /// The library calls `destructor` (which may be NULL) with `userdata` exactly once: when the topic is closed or has another callback,
 /// and every call has returned. If this function fails, it does not call the destructor. When dtt_topic_close or dtt_node_close has
@@ -273,15 +337,8 @@ pub unsafe extern "C" fn dtt_topic_on_request(
 ) -> dtt_status_t {
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?;
-        let handler = Handler::new(callback, userdata, destructor)?;
-        let begun = handler.serve(topic);
-        if begun.is_err() {
-            // The answerer is gone, so this is the last reference, and the destructor must not run.
-            if let Some(userdata) = Arc::into_inner(handler.userdata) {
-                mem::forget(userdata);
-            }
-        }
-        begun
+        Handler::new(callback, userdata, destructor)?.serve_only(topic)?;
+        Ok(())
     })
 }
 

@@ -14,7 +14,7 @@ declared = re.findall(r"^\w[\w ]*?[ \*]+(dtt_\w+)\([^;]*?\);", re.sub(r"//.*", "
 assert [name for _, _, name, _ in found] == declared, "a function has no comment"
 
 HANDLES = ["config", "join_options", "node", "topic", "events", "event", "members", "member", "request", "answer", "schedule", "testnet", "call", "value", "values", "watch", "error",
-           "requests", "names", "invitations", "invitation", "removal"]
+           "requests", "request_handler", "names", "invitations", "invitation", "removal"]
 # Arguments that may be NULL, as the header says of them.
 OPTIONAL = {
     "dtt_call_enter": {"call"},
@@ -30,6 +30,7 @@ OPTIONAL = {
     "dtt_log_set_callback": {"callback", "userdata", "destructor"},
     "dtt_events_set_callback": {"userdata", "destructor"},
     "dtt_join_options_set_rotation": {"userdata", "destructor"},
+    "dtt_topic_serve": {"userdata", "destructor"},
     "dtt_topic_on_request": {"userdata", "destructor"},
     "dtt_join_options_set_on_request": {"userdata", "destructor"},
 }
@@ -212,6 +213,7 @@ static dtt_names_t *names;
 static dtt_invitations_t *invitations;
 static dtt_invitation_t *invitation;
 static dtt_removal_t *removal;
+static dtt_request_handler_t *request_handler;
 static dtt_error_t *error;
 static char *ticket;
 

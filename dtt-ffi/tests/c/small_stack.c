@@ -26,6 +26,7 @@ static dtt_value_t *value;
 static dtt_values_t *table;
 static dtt_watch_t *watch;
 static dtt_requests_t *requests;
+static dtt_request_handler_t *handler;
 static dtt_names_t *names;
 static dtt_invitations_t *invitations;
 static const dtt_invitation_t *open_one;
@@ -211,6 +212,8 @@ static int changed(void) {
     CALL(dtt_request_refuse, !dtt_request_refuse(asked, "no", &error))                                                 \
     CALL(dtt_request_refuse_as_busy, dtt_request_refuse_as_busy(asked, NULL) == DTT_CLOSED)                            \
     CALL(dtt_request_free_again, (dtt_request_free(asked), 1))                                                         \
+    CALL(dtt_topic_serve, !dtt_topic_serve(topic, on_request, NULL, NULL, &handler, &error))                           \
+    CALL(dtt_request_handler_free, (dtt_request_handler_free(handler), 1))                                             \
     CALL(dtt_topic_requests, !dtt_topic_requests(topic, &requests, &error))                                             \
     CALL(dtt_requests_next, dtt_requests_next(requests, 1, &(dtt_request_t *){NULL}, NULL) == DTT_TIMEOUT)              \
     CALL(dtt_requests_free, (dtt_requests_free(requests), 1))                                                           \

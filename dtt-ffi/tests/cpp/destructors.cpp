@@ -510,7 +510,9 @@ int main() {
     check(expired_waits == 0, "no destructor has waited until its limit");
 
     the_caller_holds_a_lock_of_the_handler(net);
-    check(expired_waits == 1, "a wait that ends at its limit is logged");
+    // Another thread logs the warning.
+    while (expired_waits == 0) std::this_thread::sleep_for(1ms);
+    check(expired_waits == 1, "a wait that ends at its limit is logged once");
 
     global.topic = net.join(dtt::join_options().on_request(global.handler.callback()));
 }

@@ -15,6 +15,7 @@ use crate::{
     config::{DhtConfig, Protocol, TopicConfig},
     dht::Dht,
     discovery::{Context, KnownPeers},
+    events::Keep,
     node::{join_options::JoinOptions, platform, stretch::stretch, timers},
     peers::StreamAuth,
     topic::{Closer, NodeServices, Parts, Topic, Version, WeakTopic},
@@ -252,7 +253,9 @@ impl Node {
             access_sources,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
-        let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone(), (closer, progress));
+        let close_timeout = inner.config.close_timeout();
+        let while_open = options.held_while_open.clone().map(|object| object as Keep);
+        let topic = Topic::start(parts, stack, name, close_timeout, inner.clone(), while_open, (closer, progress));
         if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }

@@ -37,13 +37,15 @@ use crate::{
 };
 
 impl Topic {
-    /// `name` is for people, in the topic's tickets. The topic keeps `keep` alive.
+    /// `name` is for people, in the topic's tickets. The topic keeps `node` alive until it has stopped waiting for its peers, and
+    /// `while_open` until it begins to close. Handles of a closed topic keep neither.
     pub(crate) fn start(
         parts: Parts,
         stack: Stack,
         name: Option<String>,
         close_timeout: Duration,
-        keep: Keep,
+        node: Keep,
+        while_open: Option<Keep>,
         (closer, progress): (Closer, watch::Sender<Progress>),
     ) -> Self {
         static NEXT_INSTANCE: AtomicU64 = AtomicU64::new(0);
@@ -66,7 +68,6 @@ impl Topic {
             close_timeout,
             closer,
             runtime: Spawner::current(),
-            _keep: keep.clone(),
         }));
 
         let log = topic.own_log().cloned();
@@ -79,13 +80,14 @@ impl Topic {
             let has_stopped = CancellationToken::new();
             let stop = async {
                 requested.cancelled().await;
+                drop(while_open);
                 if let Some(log) = &log {
                     log.announce_closing();
                 }
                 token.run_until_cancelled(outbound.drain(close_timeout)).await;
                 token.cancel();
                 // The node had to stay for the drain, also if the program has dropped all handles.
-                drop(keep);
+                drop(node);
                 progress.send_modify(|progress| progress.is_drained = true);
 
                 select(stopped, pin!(sleep(timers::DRIVER_STOP_TIMEOUT))).await;

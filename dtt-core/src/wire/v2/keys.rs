@@ -94,6 +94,12 @@ impl TopicKeys {
     pub(crate) fn same(&self, other: &Self) -> bool {
         self.root == other.root && self.rotation.same(&other.rotation)
     }
+
+    /// Like [`Self::same`], but an equal identity of the rotations is not enough.
+    #[cfg(feature = "net")]
+    pub(crate) fn has_same_root_and_rotation_object(&self, other: &Self) -> bool {
+        self.root == other.root && self.rotation.is_same_object(&other.rotation)
+    }
 }
 
 /// Shows nothing.
