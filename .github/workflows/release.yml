@@ -13,8 +13,8 @@ concurrency: release
 permissions:
   contents: read
 env:
-  # An older Rust cannot strip every library for macOS: see tools/dist/strip.
-  RUSTUP_TOOLCHAIN: "1.98.0"
+  # A Rust before 1.98 cannot strip every library for macOS: see tools/dist/strip. 1.98.0 miscompiles some vtables: rust-lang/rust#161441.
+  RUSTUP_TOOLCHAIN: "1.98.1"
   DTT_ADDRESS: github.com/${{ github.repository }}
 jobs:
   version:
@@ -130,8 +130,8 @@ jobs:
           path: target/dist/packages
       - uses: mamba-org/setup-micromamba@v3
       - run: >-
-          sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap debian-archive-keyring
-          musl clang llvm wine gcc-mingw-w64-x86-64-posix
+          sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap uidmap
+          debian-archive-keyring musl clang llvm wine gcc-mingw-w64-x86-64-posix
       - name: Let mmdebstrap use user namespaces, which Ubuntu's AppArmor denies
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: tools/dist/common
@@ -190,7 +190,11 @@ jobs:
         uses: actions/setup-node@v5
         with:
           node-version: 24
+          check-latest: true
           package-manager-cache: false
+      # Staged publishing needs npm 11.15.
+      - if: matrix.registry == 'npm'
+        run: npm install --global npm@12
       - if: matrix.registry == 'npm'
         run: tools/dist/upload npm
         env:

@@ -353,7 +353,13 @@ def languages() -> list[Suite]:
         c("conformance/cpp", "tools/test/c conformance", weight=0.5),
         step("conformance/rust", "tests/conformance/run.py", BUILT / "dtt-conformance", weight=0.5),
         script("packages", "tools/test/packages", needs=programs, tools="bsdtar pkg-config"),
-        script("publishing", "tools/test/publishing", weight=0.5, tools="go", probe=partial(missing, "git", "go")),
+        script(
+            "publishing",
+            "tools/test/publishing",
+            weight=0.5,
+            tools="go node",
+            probe=partial(missing, "git", "go", "node"),
+        ),
         script("platforms", "tools/test/platforms", weight=0.5),
         script(
             "scripts", "tools/test/scripts", weight=0.5, tools="node", probe=lambda: missing("npm") or lacks_history()
