@@ -75,9 +75,11 @@ def test_a_slip_is_reported_at_the_start_and_by_status(
     assert told in says(keeper, "expected")
 
     topic.confirm(topic.post(b"the keeper serves"), 1, PATIENCE)
-    for words in (), ("--members", "--silent", "1h"):
-        answer, output, errors = shell.run("status", "--dir", tmp_path, *words)
-        assert (answer, told in output.decode() + errors) == (code, True), words
+    for words, expected_code in ((), 0), (("--members", "--silent", "1h"), code):
+        answer, _, errors = shell.run("status", "--dir", tmp_path, *words)
+        assert (answer, errors.count(told)) == (expected_code, 1), words
+    assert get(address, "/healthz")[0] == 200, "a restart would not correct the list"
+    assert silent_metric(address) == ("NaN" if code else "0.0")
     assert str(tmp_path) not in get(address, "/")[1]
 
 

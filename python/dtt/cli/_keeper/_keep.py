@@ -211,7 +211,7 @@ class Keeper:
     def report(self) -> bool:
         """Tells the operator and the members of new trouble. Returns False if every topic has refused this key."""
         topics = self.present()
-        warnings = {warning for served in topics for warning in served.expected.warnings}
+        warnings = {warning for served in topics for warning in served.expected.reports(served.name)}
         for warning in sorted(warnings - self._told):
             _notices.tell(shown(warning))
         self._told = warnings

@@ -23,10 +23,12 @@ class Kept(Served):
     expected: Expected = field(default_factory=Expected)
 
     def with_list(self, expected: Expected) -> Kept:
-        """Adds what the folder of expected devices says about this topic."""
-        problems = ([] if self.problem is None else [self.problem]) + list(map(shown, expected.problems))
-        warnings = (*self.warnings, *map(shown, expected.warnings))
-        return replace(self, problem="; ".join(problems) or None, warnings=warnings, expected=expected)
+        """Adds what the folder of expected devices says about this topic.
+
+        No slip makes the topic unhealthy, since a supervisor would then restart a keeper that serves well.
+        """
+        reports = tuple(map(shown, expected.reports(self.name)))
+        return replace(self, warnings=self.warnings + reports, expected=expected)
 
     def members(self, now: int) -> Members | None:
         return None if self.contacts is None else self.contacts.members(self.name, self.expected, now)

@@ -1,6 +1,6 @@
 """The operator's lists of the devices that should report, and what is wrong with them.
 
-A *problem* could hide a device, so it raises the alarm. A *warning* cannot, so a working list stays in use.
+A *problem* could hide a device, so it raises the alarm for silent devices. A *warning* cannot, and raises no alarm.
 """
 
 from __future__ import annotations
@@ -46,6 +46,11 @@ class Expected:
     """None if there is no list, or none that can be used."""
     problems: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+
+    def reports(self, ticket: str) -> list[str]:
+        """The problems and warnings, for the error output."""
+        problems = [f"{ticket}: {'; '.join(self.problems)}"] if self.problems else []
+        return [*problems, *self.warnings]
 
 
 @dataclass(frozen=True)

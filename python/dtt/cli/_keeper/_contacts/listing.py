@@ -40,7 +40,8 @@ def show(answer: dict[str, Any], options: argparse.Namespace) -> int:
     # A keeper of 0.1.10 sends no such field.
     problems = [f"{topic['name']}: {topic['problem']}" for topic in answer["topics"] if topic.get("problem")]
     for problem in problems:
-        _notices.tell(printable(problem))
+        if printable(problem) not in answer.get("warnings", []):
+            _notices.tell(printable(problem))
 
     has_silent = any(rows for _, rows in topics)
     return TROUBLE if options.silent is not None and (has_silent or problems) else 0
