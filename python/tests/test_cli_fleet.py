@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
 import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from conftest import eventually
 from test_cli import free_port
 from test_cli_guide import end_group
@@ -75,3 +77,16 @@ def test_the_guide(tmp_path: Path) -> None:
         assert office in waiting and sensor not in waiting
         for keeper in "south", "spare":
             assert (tmp_path / keeper / "keeper/expected/fleet").read_text() == f"{sensor},pump-7\n"
+
+
+@pytest.mark.parametrize("state", ["complete", "restored", "not joined"])
+def test_the_check_for_a_replaced_keeper_fails_if_the_members_are_unknown(tmp_path: Path, state: str) -> None:
+    [script] = re.findall("absent.py <<END\n(.*?)^END", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
+    (tmp_path / "keeper/members").mkdir(parents=True)
+    if state == "restored":
+        (tmp_path / "keeper/members/topic.lost").touch()
+
+    members = [] if state == "not joined" else [{"id": "sensor", "connected": True}]
+    status = json.dumps({"topics": [{"members": members}]}).encode()
+    check = subprocess.run([sys.executable, "-c", script, "2027-01-01"], cwd=tmp_path, input=status, check=False)
+    assert check.returncode == (0 if state == "complete" else 1)
