@@ -6,6 +6,7 @@ import ast
 import json
 import os
 import random
+import re
 from pathlib import Path
 
 import pytest
@@ -44,12 +45,19 @@ def granted(folder: Path, content: bytes) -> list[str]:
     return list(map(str, _given_ids.listed([], str(folder / "ids"), skipped_roles=("owner", "removed"))))
 
 
+def read(folder: Path, files: dict[str, str]) -> dict[str, expected.Expected]:
+    (folder / "expected").mkdir(exist_ok=True)
+    for name, text in files.items():
+        (folder / "expected" / name).write_bytes(text.encode())
+    return expected.Lists(folder, KEEPER).read(["family.ticket", "work"])
+
+
 @pytest.mark.parametrize("text", LISTS.values(), ids=LISTS)
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
 def test_the_forms_of_the_list(tmp_path: Path, text: str, encoding: str) -> None:
     content = text.encode(encoding)
-    devices, warnings = expected.decode(content)
-    assert devices == {PUMP: NAME, VALVE: None}
+    devices, doubts, warnings = expected.decode(content)
+    assert (devices, doubts) == ({PUMP: NAME, VALVE: None}, [])
     assert ["Windows-1252" in it.text for it in warnings] == [True] * (encoding == "cp1252" and not text.isascii())
     assert set(granted(tmp_path, content)) == {PUMP, VALVE}
 
@@ -66,7 +74,15 @@ def test_the_forms_of_the_list(tmp_path: Path, text: str, encoding: str) -> None
         (",cellar", "line 1: the id is empty"),
         ("TBD,cellar", "line 1: 'tbd' is no id"),
         ("ordered,Writer,door key", "line 1: 'ordered' is no id"),
-        ("ordered,pump-8", "line 1: 'ordered' is no id"),
+        *(
+            (it, "line 1: the line may be a title row")
+            for it in ("ordered,pump-8", "ordered,cellar", "ordered,no name")
+        ),
+        ("ordered,door key", "line 1: the line may be a title row"),
+        ("no id,cellar", "line 1: 'no' is no id"),
+        *((f"{it},pump\nID,Name", "line 1: the line stands above") for it in ("", "TBD", "#N/A", "1.2E+63")),
+        (f"Name,ID\n#3,\npump,{PUMP}", "line 2: the line may be a comment"),
+        ("#N/A pump", "line 1: .*formula"),
         (",Writer,pump\nID,Role,Name", "line 1: the line has a role"),
         *((f"ID,Name\n{it},pump", "line 2: .*formula") for it in ("#N/A", '"#REF!"', "#NV", "#DIV/0!", "#¿NOMBRE?")),
         ("#N/A", "line 1: .*formula"),
@@ -80,11 +96,11 @@ def test_the_forms_of_the_list(tmp_path: Path, text: str, encoding: str) -> None
     ],
 )
 def test_no_wrong_line_is_skipped(tmp_path: Path, text: str, cause: str) -> None:
-    content = f"{text}\n{VALVE}\n".encode()
-    with pytest.raises(ValueError, match=cause):
-        expected.decode(content)
+    content = f"{text}\n{VALVE}\n"
+    [problem] = read(tmp_path, {"work": content})["work"].problems
+    assert re.search(cause, problem)
     with pytest.raises(dtt.InvalidArgumentError, match=cause):
-        granted(tmp_path, content)
+        granted(tmp_path, content.encode())
 
 
 @pytest.mark.parametrize(
@@ -97,9 +113,41 @@ def test_no_wrong_line_is_skipped(tmp_path: Path, text: str, cause: str) -> None
         (f"{PUMP}\n" + 12 * "1\n", "line 2: .*line 11: [^;]*; [^;]*; and 2 more"),
     ],
 )
-def test_what_only_a_list_of_expected_devices_refuses(text: str, cause: str) -> None:
-    with pytest.raises(ValueError, match=cause):
-        expected.decode(text.encode())
+def test_what_only_a_list_of_expected_devices_refuses(tmp_path: Path, text: str, cause: str) -> None:
+    [problem] = read(tmp_path, {"work": text})["work"].problems
+    assert re.search(cause, problem)
+
+
+@pytest.mark.parametrize("line", ["Pumpe;Ort 1", f"{PUMP};valve", f"{PUMP};the pump in the north cellar{VALVE}"])
+def test_a_list_that_may_lack_a_device_stays_in_use(tmp_path: Path, line: str) -> None:
+    found = read(tmp_path, {"work": f"{line}\n{PUMP};pump"})["work"]
+    assert (list(found.devices or ()), len(found.problems)) == ([PUMP], 1)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("Gerät,Bezeichnung", "Pump,Location", "Pump ID,Floor", "Device,Owner", "Node,IPv4", "Expected devices"),
+        *("#I/O modules", "#w/o battery", "#NV site", "#TODO! the cellar", "#IMPORTANT!"),
+    ],
+)
+def test_a_usual_title_or_comment_is_no_slip(tmp_path: Path, line: str) -> None:
+    content = f"{line}\n{PUMP},pump".encode()
+    assert expected.decode(content) == ({PUMP: "pump"}, [], [])
+    assert granted(tmp_path, content) == [PUMP]
+
+
+def test_a_later_column_gives_no_role(tmp_path: Path) -> None:
+    content = f"ID,Name,Note\n{PUMP},pump,removed\n{VALVE},valve,Owner".encode()
+    assert list(expected.decode(content)[0]) == [PUMP, VALVE]
+    assert granted(tmp_path, content.replace(b"removed", b"")) == [PUMP, VALVE]
+    with pytest.raises(dtt.InvalidArgumentError, match="line 2: the key may be removed"):
+        granted(tmp_path, content)
+
+
+def test_a_last_column_without_a_title_may_have_an_id() -> None:
+    devices, doubts, [warning] = expected.decode(f"{PUMP},pump,{RETIRED}".encode())
+    assert (list(devices), doubts, "a part of the name" in warning.text) == ([PUMP], [], True)
 
 
 @pytest.mark.parametrize(
@@ -108,13 +156,13 @@ def test_what_only_a_list_of_expected_devices_refuses(text: str, cause: str) -> 
         (f"{PUMP},pump\n{PUMP},pump", 2, "stands in line 1"),
         (f"{PUMP},Writer,pump\n{PUMP},Removed,pump", 2, "the device counts"),
         (f"Our devices, May 2027\nID,Name\n{PUMP},pump", 1, "above the title row"),
-        (f"Gerät;Bezeichnung\n{PUMP};pump", 1, "skipped as a title"),
+        (f"{PUMP},pump\n{PUMP},Pump", 2, "stands in line 1"),
         (f"ID,Role,Name\n{PUMP},Remvoed,pump", 2, "'Remvoed' is no role"),
     ],
 )
 def test_a_slip_that_hides_no_device_is_a_warning(text: str, line: int, cause: str) -> None:
-    devices, [warning] = expected.decode(text.encode())
-    assert (devices, warning.number, cause in warning.text) == ({PUMP: "pump"}, line, True)
+    devices, doubts, [warning] = expected.decode(text.encode())
+    assert (devices, doubts, warning.number, cause in warning.text) == ({PUMP: "pump"}, [], line, True)
 
 
 @pytest.mark.parametrize(
@@ -129,13 +177,6 @@ def test_a_slip_that_hides_no_device_is_a_warning(text: str, line: int, cause: s
 )
 def test_typed_lists_for_grant(tmp_path: Path, text: str) -> None:
     assert granted(tmp_path, text.encode()) == [PUMP, VALVE]
-
-
-def read(folder: Path, files: dict[str, str]) -> dict[str, expected.Expected]:
-    (folder / "expected").mkdir(exist_ok=True)
-    for name, text in files.items():
-        (folder / "expected" / name).write_text(text)
-    return expected.Lists(folder, KEEPER).read(["family.ticket", "work"])
 
 
 @pytest.mark.parametrize(
@@ -161,9 +202,16 @@ def test_a_file_of_no_ticket(tmp_path: Path, name: str, text: str, without_list:
     assert found.devices == {PUMP: None}
 
 
+def test_a_workbook_or_a_subfolder_beside_another_topics_list(tmp_path: Path) -> None:
+    (tmp_path / "expected/archive").mkdir(parents=True)
+    for files, counts in ({"devices.xlsx": "PK\0"}, (2, 0)), ({"work.csv": PUMP}, (0, 2)):
+        found = read(tmp_path, files)["family.ticket"]
+        assert (len(found.problems), len(found.warnings)) == counts
+
+
 @pytest.mark.parametrize("name", [RETIRED, f"replaces {RETIRED}", f"#{RETIRED}", "0004A30B001C0530"])
 def test_a_name_may_mention_an_id(name: str) -> None:
-    assert expected.decode(f"{PUMP}\twriter\t{name}".encode()) == ({PUMP: name}, [])
+    assert expected.decode(f"{PUMP}\twriter\t{name}".encode()) == ({PUMP: name}, [], [])
 
 
 def test_a_list_needs_another_device_than_the_keeper(tmp_path: Path) -> None:
@@ -200,7 +248,7 @@ def test_cycles_of_fuzzed_lists_are_refused_or_can_be_shown() -> None:
             content[place : place + chance.randrange(4)] = chance.choice(pieces)
 
         try:
-            devices, _ = expected.decode(bytes(content))
+            devices, _, _ = expected.decode(bytes(content))
         except ValueError:
             outcomes.add("refused")
         else:

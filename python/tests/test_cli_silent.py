@@ -60,10 +60,11 @@ def test_only_expected_devices_are_silent(shell: Shell, tmp_path: Path) -> None:
     ("name", "rows", "code", "told"),
     [
         ("our.ticket", "{0},valve\n{0},valve", 0, "our.ticket: line 2: the id stands in line 1 too"),
-        ("our.ticket", "{0},valve\n{0},pump", 7, "our.ticket cannot be used: line 2"),
+        ("our.ticket", "{0},valve\n{0},pump", 7, "our.ticket may lack a device: line 2"),
+        ("our.ticket", "ordered,cellar\n{0},valve", 7, "line 1: the line may be a title row"),
         ("our.csv", "{0},valve", 7, "our.csv is ignored"),
     ],
-    ids=["a warning", "a wrong line", "a wrong name"],
+    ids=["a warning", "a wrong line", "an unknown first row", "a wrong name"],
 )
 def test_a_slip_is_reported_at_the_start_and_by_status(
     shell: Shell, tmp_path: Path, name: str, rows: str, code: int, told: str

@@ -249,7 +249,7 @@ def test_a_keeper_has_its_expected_devices_and_the_cursor_of_its_contacts(folder
     contacts = folder / "contacts"
     written = json.loads((contacts / "contacts.json").read_text())
     for name, devices in written["lists"].items():
-        assert expected_lists.decode((contacts / "lists" / name).read_bytes())[0] == devices, name
+        assert expected_lists.decode((contacts / "lists" / name).read_bytes())[:2] == (devices, []), name
 
     def members(*flags: str) -> dict[str, str | None]:
         status = dtt_command("status", "--dir", str(contacts / "keeper"), "--members", "--json", *flags)

@@ -19,6 +19,8 @@ def listed(
         if row.role in skipped_roles:
             _notices.tell(f"{where} is skipped, since that key is listed as {row.role}")
             continue
+        if row.may_be_removed and "removed" in skipped_roles:
+            raise dtt.InvalidArgumentError(f"{where}: the key may be removed; give the column of roles the title Role")
 
         try:
             keys = row.keys()
@@ -57,8 +59,8 @@ def _checked(source: str, members: MemberList, has_lines: bool) -> list[tuple[st
     def where(number: int) -> str:
         return f"{source}, line {number}" if has_lines else source
 
-    if members.errors:
-        number, cause = members.errors[0]
+    if wrong_lines := members.errors + members.doubts:
+        number, cause = wrong_lines[0]
         raise dtt.InvalidArgumentError(f"{where(number)}: {cause}")
     for number, cause in members.warnings:
         _notices.tell(printable(f"{where(number)}: {cause}"))

@@ -25,11 +25,23 @@ _ID_TITLE = re.compile(r"(\w+[ _-]|device|node|member)?(id|key)s?")
 _ROLE_TITLE = re.compile(r"(\w+[ _-])?(role|rolle|rôle|rol|ruolo)")
 _NAME_TITLE = re.compile(r"(\w+[ _-]|device|host)?(name|nom|nombre|nome|naam)")
 
-#: What people type in place of an id that they do not have yet.
-_PLACEHOLDER = re.compile(r"\W*|tb[acd]|to ?do|n/?a|none|null|unknown|pending|missing|later|new|x+")
+#: Other usual titles of the first column, and of a later one. Nobody types them in place of an id, or as a name.
+_FIRST_TITLE = re.compile(r"(\w+ )?(device|node|member|sensor)s|device|node|member|sensor|geräte?|kennung")
+_LATER_TITLE = re.compile(r"label|description|location|site|room|(note|comment)s?|bezeichnung|beschreibung|standort")
+
+#: What people type in place of an id that they do not have yet, and an id that a spreadsheet has made a number of.
+_PLACEHOLDER = re.compile(
+    r"\W*|tb[acd]|to ?do|n/?a|none|null|unknown|pending|missing|later|new|x+"
+    r"|(no|needs?|lost|missing|unknown|without|keine?) (id|key)"
+    r"|[\d.,]+e\+\d+"
+)
 
 #: What a spreadsheet saves for a formula that has failed, in any language: #N/A, #NV, #REF!, #NAME?, #DIV/0!.
-_FAILED_FORMULA = re.compile(r"#(\w/\w|NV|[¡¿]?[^\W\da-z]+(/0)?[!?])(?![^\s,;\"])")
+#: It fills a whole cell, unlike the first word of the comment "#I/O modules".
+_FAILED_FORMULA = re.compile(
+    r"#(N/A|REF!)(?= )"
+    r"|#(?!TODO|NOTE|IMPORTANT|WARNING)(\w/\w|NV|[¡¿]?[^\W\da-z]+(/0)?[!?])(?![^\t,;\"])"
+)
 
 
 class Line(NamedTuple):
@@ -48,6 +60,8 @@ class Row:
     name: str = ""
     further_id: str | None = None
     """An id amid the other text, as when two lines have become one."""
+    may_be_removed: bool = False
+    """Whether the row has no role, but another column says "removed"."""
 
     def keys(self) -> list[dtt.NodeId]:
         """Raises ValueError."""
@@ -64,6 +78,8 @@ class MemberList:
     rows: list[Row] = field(default_factory=list[Row])
     errors: list[Line] = field(default_factory=list[Line])
     """Why a line cannot be read. :meth:`Row.keys` finds the wrong ids."""
+    doubts: list[Line] = field(default_factory=list[Line])
+    """Why a member may be missing, although the rows can be used."""
     warnings: list[Line] = field(default_factory=list[Line])
 
 
@@ -148,7 +164,9 @@ def _is_comment(line: str) -> bool:
 def _may_begin_with_a_name(comment: str, columns: _Columns) -> bool:
     """A name such as "#3" looks like a comment in the first column."""
     cells = _cells(comment, columns.separator)
-    return columns.id > 0 and bool(_bare(cells[0])) and _is_like_id(_cell(cells, columns.id))
+    if not 0 < columns.id < len(cells) or not _bare(cells[0]):
+        return False
+    return _is_like_id(cells[columns.id]) or _lacks_id(cells[columns.id])
 
 
 def _find_title(lines: list[Line], found: MemberList) -> Line | None:
@@ -157,28 +175,47 @@ def _find_title(lines: list[Line], found: MemberList) -> Line | None:
     titles = [line for line in head if _is_title(_bare_cells(line.text))]
     if titles:
         for line in head[: head.index(titles[0])]:
-            if any(_bare(cell) in ROLES for cell in _bare_cells(line.text)):
+            cells = _bare_cells(line.text)
+            if any(cell in ROLES for cell in cells):
                 found.errors.append(Line(line.number, "the line has a role, but no id"))
+            elif _lacks_id(cells[0]):
+                found.errors.append(Line(line.number, "the line stands above the title row, and has no id"))
             else:
                 found.warnings.append(Line(line.number, "the line is skipped, since it stands above the title row"))
         return titles[0]
 
-    if not head or len(lines) == 1 or not _may_be_title(cells := _bare_cells(head[0].text)):
+    if not head or len(lines) == 1 or not _may_be_title(_bare_cells(head[0].text)):
         return None
-    if not any(pattern.fullmatch(cell) for cell in cells for pattern in (_ID_TITLE, _ROLE_TITLE, _NAME_TITLE)):
-        warning = "the line is skipped as a title row; to confirm that, name a column ID"
-        found.warnings.append(Line(head[0].number, warning))
+    if not _has_usual_title(head[0].text):
+        doubt = "the line may be a title row, or a member without an id; name a column ID, or give the member its id"
+        found.doubts.append(Line(head[0].number, doubt))
     return head[0]
 
 
 def _is_title(cells: list[str]) -> bool:
-    return _ID_TITLE.fullmatch(cells[0]) is not None or not {"id", "role", "name"}.isdisjoint(cells)
+    begins_with_id = _ID_TITLE.fullmatch(cells[0]) is not None and not _lacks_id(cells[0])
+    return begins_with_id or not {"id", "role", "name"}.isdisjoint(cells)
 
 
 def _may_be_title(cells: list[str]) -> bool:
-    """Titles in other words or languages."""
-    lacks_id = _PLACEHOLDER.fullmatch(cells[0]) is not None or cells[0].startswith("#")
-    return not lacks_id and not any(cell in ROLES or re.search(r"[\d{]", cell) for cell in cells)
+    """Titles in other words or languages. A later one may have a digit, or be "Owner"."""
+    has_role = not {"writer", "reader", "removed"}.isdisjoint(cells)
+    return not (_lacks_id(cells[0]) or re.search(r"[\d{]", cells[0]) or has_role)
+
+
+def _has_usual_title(line: str) -> bool:
+    cells = _bare_cells(line)
+    if _FIRST_TITLE.fullmatch(cells[0]) or _FIRST_TITLE.fullmatch(_bare(line)):
+        return True
+
+    # A member may be called "door key" or "no name".
+    titles = [cell for cell in cells if not (cell.endswith("key") or cell.startswith("no "))]
+    patterns = (_ID_TITLE, _ROLE_TITLE, _NAME_TITLE, _LATER_TITLE)
+    return any(pattern.fullmatch(title) for title in titles for pattern in patterns)
+
+
+def _lacks_id(cell: str) -> bool:
+    return _PLACEHOLDER.fullmatch(_bare(cell)) is not None or cell.startswith("#")
 
 
 def _bare_cells(line: str, separator: str | None = None) -> list[str]:
@@ -248,9 +285,11 @@ def _titled_row(line: Line, columns: _Columns, warnings: list[Line]) -> Row:
     others = [cell for place, cell in enumerate(cells) if cell and place not in (columns.id, columns.role)]
 
     if columns.role is None:
-        untitled = [cell for place, cell in enumerate(cells) if cell and place not in (columns.id, *columns.names)]
-        role_cell = untitled[0] if untitled and _bare(untitled[0]) in ROLES else ""
-        if role_cell:
+        # As in a list without titles, the role follows the id. In a later column, "removed" may mean anything.
+        following = next((place for place in range(columns.id + 1, len(cells)) if cells[place]), len(cells))
+        has_role = following not in columns.names and _bare(_cell(cells, following)) in ROLES
+        role_cell = cells[following] if has_role else ""
+        if has_role:
             others.remove(role_cell)
     else:
         role_cell = _cell(cells, columns.role)
@@ -273,7 +312,8 @@ def _titled_row(line: Line, columns: _Columns, warnings: list[Line]) -> Row:
     last_cells = [cell for place, cell in enumerate(cells) if place >= width - 1 and place != columns.id]
     may_be_two_lines = len(cells) > width or re.search(r"\S[0-9a-fA-F]{64}", cells[-1]) is not None
     further_id = _further_id(last_cells) if may_be_two_lines else None
-    return Row(line.number, [_cell(cells, columns.id)], role, name, further_id)
+    may_be_removed = not role and "removed" in map(_bare, cells)
+    return Row(line.number, [_cell(cells, columns.id)], role, name, further_id, may_be_removed)
 
 
 def _plain_row(line: Line) -> Row:

@@ -89,11 +89,12 @@ class Lists:
         self._files = {name: self._load(name) for name in names}
         own = {ticket: [ticket + end for end in SUFFIXES if ticket + end in self._files] for ticket in tickets}
         found = {ticket: self._choose(own[ticket]) for ticket in tickets}
+        has_any_list = any(own.values())
 
         for name in sorted(self._files.keys() - {name for names in own.values() for name in names}):
             meant = [ticket for ticket in tickets if _stem(ticket) == _stem(name)]
             for ticket in meant or tickets:
-                found[ticket] = self._add_stray(found[ticket], name, ticket if meant else None)
+                found[ticket] = self._add_stray(found[ticket], name, ticket if meant else None, has_any_list)
         return found
 
     def _choose(self, names: list[str]) -> Expected:
@@ -102,13 +103,14 @@ class Lists:
             return Expected(problems=(problem,))
         return self._files[names[0]].content if names else Expected()
 
-    def _add_stray(self, topic: Expected, name: str, ticket: str | None) -> Expected:
+    def _add_stray(self, topic: Expected, name: str, ticket: str | None, has_any_list: bool) -> Expected:
         """Reports a file that belongs to no ticket. ``ticket`` is the one whose name it resembles, if any does."""
         ids = self._files[name].ids
         if name.endswith(_BACKUPS):
             may_hide = False
         elif topic.devices is None:
-            may_hide = ids is None or bool(ids) or ticket is not None
+            # Beside another topic's list, a workbook is that list's source, and a subfolder has its old versions.
+            may_hide = (ids is None and not has_any_list) or bool(ids) or ticket is not None
         else:
             # A spreadsheet may have saved the list's next version under another name.
             may_hide = ticket is not None and bool((ids or frozenset()) - topic.devices.keys() - {self._own_id})
@@ -138,18 +140,25 @@ class Lists:
         text = _files.displayed(content).lower()
         ids = None if "\0" in text else frozenset[str](re.findall("[0-9a-f]{64}", text))
         try:
-            devices, warnings = decode(content)
+            devices, doubts, warnings = decode(content)
             if devices.keys() == {self._own_id}:
                 raise ValueError("it has only this keeper's own id")
         except ValueError as error:
             return _File(version, Expected(problems=(f"{shown} cannot be used: {error}",)), ids)
-        return _File(version, Expected(devices, warnings=(f"{shown}: {_summary(warnings)}",) if warnings else ()), ids)
+
+        problems = (f"{shown} may lack a device: {_summary(doubts)}",) if doubts else ()
+        remarks = (f"{shown}: {_summary(warnings)}",) if warnings else ()
+        return _File(version, Expected(devices, problems, remarks), ids)
 
 
-def decode(content: bytes) -> tuple[Devices, list[Line]]:
-    """The devices and the warnings. Raises ValueError for wrong lines, since skipping one would end a device's alarm."""
+def decode(content: bytes) -> tuple[Devices, list[Line], list[Line]]:
+    """The devices, the lines that may hide a further one, and the warnings.
+
+    Raises ValueError for wrong lines, since skipping one would end a device's alarm.
+    """
     members = _member_list.decode(content)
     errors = members.errors
+    doubts = members.doubts
     warnings = members.warnings
     listed = {id.lower() for row in members.rows for id in row.ids}
 
@@ -157,7 +166,11 @@ def decode(content: bytes) -> tuple[Devices, list[Line]]:
     rows: dict[str, Row] = {}
     for row in members.rows:
         if row.further_id is not None and row.further_id != row.name.lower() and row.further_id not in listed:
-            errors.append(Line(row.number, f"the id {row.further_id} needs a line of its own"))
+            # The last column may have a gateway's id. If two lines have become one, the second one's name follows.
+            if row.name.lower().endswith(f" {row.further_id}"):
+                warnings.append(Line(row.number, f"the id {row.further_id} is taken for a part of the name"))
+            else:
+                doubts.append(Line(row.number, f"the id {row.further_id} needs a line of its own"))
         if row.role == "removed":
             continue
 
@@ -171,8 +184,8 @@ def decode(content: bytes) -> tuple[Devices, list[Line]]:
         if first is not row:
             repeated = f"the id stands in line {first.number} too"
             # With another name, the row was meant for another device.
-            if row.name and devices[id] not in (None, row.name):
-                errors.append(Line(row.number, f"{repeated}, under another name"))
+            if row.name and (devices[id] or row.name).casefold() != row.name.casefold():
+                doubts.append(Line(row.number, f"{repeated}, under another name"))
             else:
                 warnings.append(Line(row.number, repeated))
 
@@ -185,10 +198,10 @@ def decode(content: bytes) -> tuple[Devices, list[Line]]:
             warnings.append(Line(row.number, f"the id is not removed in line {other.number}, so the device counts"))
 
     if errors:
-        raise ValueError(_summary(errors))
+        raise ValueError(_summary(errors + doubts))
     if not devices:
         raise ValueError("it has no device, and at least 1 is needed")
-    return devices, warnings
+    return devices, doubts, warnings
 
 
 def _only_id(row: Row) -> str:
