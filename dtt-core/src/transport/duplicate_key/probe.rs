@@ -9,7 +9,7 @@ use iroh::{
 
 use crate::{
     base::time::timeout,
-    transport::{platform, relay::RelayAccess, relay_choice::without_address_discovery, timers},
+    transport::{platform, relay::RelayAccess, relay_choice::without_address_discovery, timers, transport_config},
 };
 
 /// The protocol's name in the handshake (ALPN).
@@ -31,6 +31,7 @@ pub(super) async fn prober(
     let relays: RelayMap = relays.map(|relay| without_address_discovery(&relay)).collect();
     let relays = if relays.is_empty() { RelayMode::Disabled } else { RelayMode::Custom(relays) };
     let builder = access.endpoint_builder()?.relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
+    let builder = builder.transport_config(transport_config());
 
     let mut addresses = bind_addresses.to_vec();
     for address in &mut addresses {
