@@ -33,7 +33,8 @@ impl DhtFault {
             Some(Self::Blocked)
         } else {
             // In the public DHT, a quarter of all nodes is gone at any time.
-            (asked >= 3 * MIN_SAMPLES && answered * 3 < asked).then_some(Self::Ignored)
+            let delivered = asked - count(Outcome::AllSilent);
+            (delivered >= 3 * MIN_SAMPLES && answered * 3 < delivered).then_some(Self::Ignored)
         }
     }
 }
@@ -42,10 +43,13 @@ impl DhtFault {
 impl fmt::Display for DhtFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Unreachable => "no DHT node answers: this network may have no way out, or let no UDP through",
+            Self::Unreachable => {
+                "no DHT node answers: this network may have no way out or let no UDP through, or many programs share its address, \
+                 and DHT nodes have banned that address for some minutes"
+            }
             Self::Blocked => {
-                "many DHT nodes have stopped answering this address: they block it for some minutes if it asks too much, also for \
-                 other programs behind it"
+                "many DHT nodes have stopped answering, while others answer: either the link loses many packets, or those nodes have \
+                 banned this address for some minutes, since the programs that share it have asked too much"
             }
             Self::Ignored => {
                 "most DHT nodes ignore this address, as they do with some cloud providers: another address helps, or a ticket with \

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::{
     dht::ExternalAddress,
-    transport::{Addresses, Fault, address_ranking, platform, sockets},
+    transport::{Addresses, Fault, RelayAccess, address_ranking, platform, sockets},
 };
 
 /// Blocks of IPv4 addresses, by their first byte, from which libtorrent takes no packet by default (`dht_tracker::incoming_packet`,
@@ -20,6 +20,10 @@ pub(crate) struct Machine {
     /// Why the interfaces cannot be listed, as text.
     pub(super) interfaces_fault: Option<String>,
     pub(super) has_no_ipv4: bool,
+    /// Whether the machine is on no network, although the DHT is elsewhere.
+    pub(super) is_offline: bool,
+    /// The proxy through which relays are reached, as text.
+    pub(super) proxy: Option<String>,
     /// An own address from which many DHT nodes take no packet.
     pub(crate) ignored: Option<Ipv4Addr>,
     /// Whether DHT nodes see the node behind a symmetric NAT.
@@ -55,7 +59,10 @@ impl Machine {
         let is_here = bootstrap.is_some_and(|nodes| nodes.iter().all(|node| node.starts_with("127.")));
         let interfaces_fault = platform::interfaces_fault();
         let has_no_ipv4 = !is_here && interfaces_fault.is_none() && !address_ranking::has_ipv4();
-        let Some(addresses) = addresses else { return Self { interfaces_fault, has_no_ipv4, ..Self::default() } };
+        let is_offline = !is_here && address_ranking::has_only_loopback();
+        let Some(addresses) = addresses else {
+            return Self { interfaces_fault, has_no_ipv4, is_offline, ..Self::default() };
+        };
 
         let own = addresses.endpoint().addr();
         let relay = match addresses.endpoint().failed_relay() {
@@ -76,6 +83,8 @@ impl Machine {
             lost_socket: sockets::lost(addresses.endpoint()).await.map(|lost| lost.why),
             interfaces_fault,
             has_no_ipv4,
+            is_offline,
+            proxy: addresses.endpoint().relays().and_then(RelayAccess::show_proxy),
             ignored,
             has_symmetric_nat: outside.is_some_and(|outside| outside.is_symmetric),
             relay,

@@ -113,6 +113,14 @@ const ONLY_IPV6: &str = "only the IPv6 DHT answers, so members that have only IP
 /// iroh dials no IPv4 address through a translator.
 const NAT64_NEEDS_RELAY: &str = "this node is behind NAT64, so it needs a relay to meet members that have only IPv4, and it uses none (option relays)";
 
+/// Programs on one machine know each other by the addresses of its networks, which are gone then.
+const OFFLINE: &str =
+    "this machine is on no network; programs on one machine find each other without a network by the option lan";
+
+/// DHT nodes limit the packets of an IP address, and dtt limits only those of a process.
+const SHARED_ADDRESS: &str = "; if many members share this network's address, as in a classroom, DHT nodes may have banned it for some \
+                              minutes: members on one network find each other by the option lan";
+
 /// One sentence for an error text.
 pub(super) fn explain_isolation(evidence: &Evidence) -> String {
     let cause = match &evidence.machine.interfaces_fault {
@@ -143,6 +151,9 @@ fn main_cause(evidence: &Evidence) -> String {
     if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();
     }
+    if evidence.machine.is_offline && !evidence.dht_answers && evidence.near.is_none() {
+        return OFFLINE.into();
+    }
     if !HAS_UDP && evidence.machine.relay == Relay::Refused {
         return "the relay refuses this page: check the token in its URL (option relays)".into();
     }
@@ -163,6 +174,10 @@ fn main_cause(evidence: &Evidence) -> String {
     if HAS_UDP && evidence.is_ticket_unreachable && !evidence.search.has_unanswered_join {
         progress +=
             "; no member in the ticket was reached: it may have stopped or moved, or a firewall closes its UDP port";
+    }
+    if let Some(proxy) = evidence.machine.proxy.as_ref().filter(|_| evidence.machine.relay == Relay::NotReached) {
+        progress +=
+            &format!("; no relay was reached through the proxy {proxy} (option proxy, or HTTPS_PROXY and NO_PROXY)");
     }
 
     if !has_reached_non_member(evidence) {
@@ -202,6 +217,7 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
     let Evidence { stats, search, clock, machine, .. } = evidence;
     let refused = stats.records_refused;
     let accents = if evidence.has_accents { ACCENTS } else { "" };
+    let shared_address = if HAS_UDP && evidence.near.is_none() { SHARED_ADDRESS } else { "" };
 
     if evidence.uses_nat64 && machine.relay == Relay::Off && search.not_reached > 0 {
         format!("{NAT64_NEEDS_RELAY}; {search}")
@@ -240,7 +256,8 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
              a block that was long unused; join by a ticket with addresses, or let others join this node"
         )
     } else if let Some(trouble @ (DhtFault::Blocked | DhtFault::Ignored)) = evidence.trouble {
-        format!("no record of another member was found, and {trouble}")
+        let advice = if trouble == DhtFault::Blocked { shared_address } else { "" };
+        format!("no record of another member was found, and {trouble}{advice}")
     } else if evidence.dht_answers {
         format!("the DHT answers, but no record of another member was found ({NOT_THERE}{accents})")
     } else if machine.has_no_ipv4 {
@@ -256,7 +273,7 @@ fn why_not_by_dht(evidence: &Evidence) -> String {
         };
         format!(
             "no DHT node answered during the wait (lookups begun: {begun}, unanswered: {unanswered}); check the network \
-             and the bootstrap nodes, and whether a firewall blocks UDP{ticket}"
+             and the bootstrap nodes, and whether a firewall blocks UDP{shared_address}{ticket}"
         )
     }
 }
@@ -389,6 +406,35 @@ mod tests {
         }
         let machine = Machine { lost_socket: Some("the node has lost its socket".into()), ..machine };
         assert_eq!(why(machine, true), "the node has lost its socket");
+    }
+
+    #[test]
+    fn a_ban_of_a_shared_address_is_named_with_its_remedy() {
+        for trouble in [None, Some(DhtFault::Unreachable), Some(DhtFault::Blocked)] {
+            let evidence = Evidence { trouble, ..Evidence::default() };
+            let why = explain_isolation(&evidence);
+            assert!(why.contains("banned") && why.contains("option lan"), "{why}");
+            let why = explain_isolation(&Evidence { near: Some(Near::default()), ..evidence });
+            assert!(!why.contains("option lan"), "{why}");
+        }
+    }
+
+    #[test]
+    fn the_proxy_is_named_if_no_relay_was_reached() {
+        for (relay, is_named) in [(Relay::NotReached, true), (Relay::Connected, false), (Relay::Off, false)] {
+            let machine = Machine { relay, proxy: Some("http://proxy:1".into()), ..Machine::default() };
+            let why = explain_isolation(&Evidence { machine, dht_answers: true, ..Evidence::default() });
+            assert_eq!(why.contains("through the proxy http://proxy:1"), is_named, "{why}");
+        }
+    }
+
+    #[test]
+    fn a_machine_without_a_network_blames_no_secret_and_no_clock() {
+        let search = Summary { has_unanswered_join: true, ..Summary::default() };
+        let machine = Machine { is_offline: true, ..Machine::default() };
+        let why = explain_isolation(&Evidence { machine, search, ..Evidence::default() });
+        assert!(why.contains("no network") && why.contains("option lan"), "{why}");
+        assert!(!why.contains("secret") && !why.contains("clock"), "{why}");
     }
 
     #[test]

@@ -184,8 +184,11 @@ impl Discovery {
                 return;
             }
 
-            asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
-            if !asked.discovery.membership.has_neighbors() {
+            // A connection stays open for a while after its network has gone. Its silence says nothing about the peer's topic.
+            let is_silent = !established.is_empty() && connector.peers().acknowledged(&peer) == acknowledged;
+            let outcome = if is_silent { Outcome::NotReached } else { Outcome::NotAnswered };
+            asked.discovery.search.set_outcome(&peer, outcome);
+            if !is_silent && !asked.discovery.membership.has_neighbors() {
                 tracing::info!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer has connected, but does not answer the join");
                 asked.discovery.search.join_unanswered();
             }

@@ -6,7 +6,7 @@ use iroh::{
     address_lookup::{AddressLookup, AddressLookupBuilder, AddressLookupBuilderError, EndpointData, Error, Item},
 };
 
-use super::{relay_choice::RelayChoice, relay_list::without_token};
+use super::relay_choice::RelayChoice;
 use crate::base::platform::LookupStream;
 
 /// A lookup service, and the node's relays. The service gets no relay's token. A node without relays hears of none from it, since an
@@ -20,7 +20,7 @@ pub(crate) struct BuildLookup<T>(pub(crate) T, pub(crate) RelayChoice);
 
 impl<T: AddressLookup> AddressLookup for Lookup<T> {
     fn publish(&self, data: &EndpointData) {
-        self.0.publish(&with_addresses(data, |address| Some(without_token(address))));
+        self.0.publish(&with_addresses(data, |address| Some(self.1.own_relays().for_services(address))));
     }
 
     fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {

@@ -99,6 +99,12 @@ pub(crate) fn has_ipv4() -> bool {
     Networks::now().all.iter().any(|network| network.own.is_ipv4() && !network.own.is_loopback())
 }
 
+/// Whether this machine has no address but those of its loopback interface.
+pub(crate) fn has_only_loopback() -> bool {
+    let own = &Networks::now().own;
+    !own.is_empty() && own.iter().all(IpAddr::is_loopback)
+}
+
 /// Whether an address is one of this machine, or on a network that this machine is on.
 pub(crate) fn is_near(ip: IpAddr) -> bool {
     Networks::now().all.iter().any(|network| network.own == ip || network.has(ip))
@@ -230,7 +236,10 @@ pub(crate) fn is_global(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => {
             let is_shared = ip.octets()[0] == 100 && ip.octets()[1] & 0xC0 == 64;
-            !(ip.is_private() || ip.is_loopback() || ip.is_link_local() || ip.is_unspecified() || is_shared)
+            // A phone on a network with only IPv6 has such an address for 464XLAT (RFC 7335).
+            let is_translated = matches!(ip.octets(), [192, 0, 0, 0..8]);
+            let is_local = ip.is_private() || ip.is_loopback() || ip.is_link_local() || ip.is_unspecified();
+            !(is_local || is_shared || is_translated)
         }
         IpAddr::V6(ip) => ip.segments()[0] & 0xE000 == 0x2000,
     }
@@ -274,6 +283,9 @@ mod tests {
             ("2001:db8::9", Rank::Global),
             ("10.0.0.9", Rank::Private),
             ("100.64.0.9", Rank::Private),
+            ("192.0.0.0", Rank::Private),
+            ("192.0.0.7", Rank::Private),
+            ("192.0.0.8", Rank::Global),
             ("192.168.1.1", Rank::Inner),
             ("172.17.3.1", Rank::Here),
             ("127.0.0.1", Rank::Here),

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use url::Url;
 
 pub(super) use super::relay_pings::RelayPings;
-use super::{relay_fault::Fault, resolver::system_resolver};
+use super::{relay_fault::Fault, relay_list::without_final_dot, resolver::system_resolver};
 use crate::base::{
     error::{Error, Result},
     random::generate_secret_key,
@@ -37,7 +37,7 @@ pub(super) fn with_system_resolver(builder: Builder, late_answer: Arc<Notify>) -
 }
 
 /// Each interface's name, address and prefix length.
-pub(super) fn interfaces() -> Vec<(String, IpAddr, u8)> {
+pub(crate) fn interfaces() -> Vec<(String, IpAddr, u8)> {
     let parts = |interface: if_addrs::Interface| match interface.addr {
         IfAddr::V4(address) => (interface.name, address.ip.into(), address.prefixlen),
         IfAddr::V6(address) => (interface.name, address.ip.into(), address.prefixlen),
@@ -55,9 +55,11 @@ pub(crate) fn interfaces_fault() -> Option<String> {
 
 /// `exceptions` is the value of `NO_PROXY`.
 pub(super) fn uses_proxy(relay: &RelayUrl, exceptions: &str) -> bool {
+    // The matcher compares names as text, and the names of the default relays end in a dot.
+    let exceptions: Vec<_> = exceptions.split(',').map(|name| name.trim().trim_end_matches('.')).collect();
     // A matcher hides the password of a proxy, so this one decides only about the exceptions.
-    let matcher = Matcher::builder().all("http://proxy").no(exceptions).build();
-    relay.as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_some())
+    let matcher = Matcher::builder().all("http://proxy").no(exceptions.join(",")).build();
+    without_final_dot(relay).as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_some())
 }
 
 pub(super) fn probe_relay(

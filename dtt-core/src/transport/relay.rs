@@ -59,6 +59,11 @@ impl RelayAccess {
         self.proxy.is_some()
     }
 
+    /// The proxy as text for people. An origin has no password.
+    pub(crate) fn show_proxy(&self) -> Option<String> {
+        self.proxy.as_ref().map(|proxy| proxy.origin().ascii_serialization())
+    }
+
     /// Every endpoint that opens a connection begins here, so that it has the node's proxy, CAs and name servers.
     pub(crate) fn endpoint_builder(&self) -> Result<Builder> {
         let roots = self.roots(env::var_os("SSL_CERT_FILE"))?;
@@ -165,7 +170,12 @@ mod tests {
         assert_eq!(proxy(&plain, &[("HTTP_PROXY", "two:2"), ("REQUEST_METHOD", "GET")]), None);
         assert_eq!(proxy(&secure, &[("HTTPS_PROXY", "socks5://one:1")]), None);
         assert_eq!(proxy(&["https://localhost", "http://[::1]:1", "http://127.0.0.1"], &both), None);
+        let dotted = ["https://eu.relay.example."];
         for (relays, exempt, is_proxied) in [
+            (&dotted, "relay.example", false),
+            (&dotted, "other.example., relay.example.", false),
+            (&dotted, "elay.example", true),
+            (&secure, "relay.example.", false),
             (&secure, "other.example, relay.example", false),
             (&secure, "*", false),
             (&secure, "elay.example", true),
@@ -174,6 +184,12 @@ mod tests {
         ] {
             assert_eq!(proxy(relays, &[both[2], ("no_proxy", exempt)]).is_some(), is_proxied, "{exempt}");
         }
+    }
+
+    #[test]
+    fn a_proxy_is_shown_without_its_password() {
+        let access = RelayAccess::new(RelayList::default(), Some("http://ann:sesame@one:1"), None);
+        assert_eq!(access.show_proxy().unwrap(), "http://one:1");
     }
 
     #[test]

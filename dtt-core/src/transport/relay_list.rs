@@ -2,6 +2,9 @@
 //!
 //! iroh logs and publishes the URL of a relay, so it gets the URL without the token, and sends the token in a header. Within a topic, a URL
 //! has its token: the holder of a ticket may not be configured for that relay, and earlier releases know the relay only by the whole URL.
+//!
+//! Safari reportedly cannot reach a name that ends in a dot, as those of the default relays do (n0-computer/iroh, issue 4519). So in a page,
+//! iroh gets each name without that dot. Other nodes still hear the whole name, or they would take the two spellings for two relays.
 
 use std::{
     fmt,
@@ -11,11 +14,14 @@ use std::{
 use iroh::{EndpointAddr, EndpointId, RelayConfig, RelayMap, RelayUrl, TransportAddr};
 use url::Url;
 
-use crate::base::random::generate_secret_key;
+use crate::base::{platform::HAS_UDP, random::generate_secret_key};
 
 /// The relays of the option `relays`. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct RelayList(Arc<[Relay]>);
+pub(crate) struct RelayList {
+    relays: Arc<[Relay]>,
+    is_in_page: bool,
+}
 
 struct Relay {
     /// As the option has it.
@@ -25,13 +31,14 @@ struct Relay {
 }
 
 impl Relay {
-    fn new(url: RelayUrl) -> Self {
+    fn new(url: RelayUrl, is_in_page: bool) -> Self {
         // A relay that speaks plain HTTP has no certificate, so it has no address discovery over QUIC. Waiting for that would keep the
         // node from using the relay for three seconds.
         let quic = (url.scheme() == "https").then(Default::default);
+        let dialed = as_dialed(&url, is_in_page);
         let for_iroh = match header_token(&url) {
-            Some(token) => RelayConfig::new(bare(&url), quic).with_auth_token(token),
-            None => RelayConfig::new(without_path(&url), quic),
+            Some(token) => RelayConfig::new(url_without_token(&dialed), quic).with_auth_token(token),
+            None => RelayConfig::new(dialed, quic),
         };
         Self { url, for_iroh: Arc::new(for_iroh), probe_key: OnceLock::new() }
     }
@@ -39,29 +46,33 @@ impl Relay {
 
 impl FromIterator<RelayUrl> for RelayList {
     fn from_iter<T: IntoIterator<Item = RelayUrl>>(urls: T) -> Self {
-        Self(urls.into_iter().map(Relay::new).collect())
+        Self::new(urls, !HAS_UDP)
     }
 }
 
 impl fmt::Debug for RelayList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|relay| url_without_token(&relay.url))).finish()
+        f.debug_list().entries(self.relays.iter().map(|relay| url_without_token(&relay.url))).finish()
     }
 }
 
 impl RelayList {
+    fn new(urls: impl IntoIterator<Item = RelayUrl>, is_in_page: bool) -> Self {
+        Self { relays: urls.into_iter().map(|url| Relay::new(url, is_in_page)).collect(), is_in_page }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.relays.is_empty()
     }
 
     /// The relays as the option has them.
     pub(super) fn urls(&self) -> impl Iterator<Item = &RelayUrl> {
-        self.0.iter().map(|relay| &relay.url)
+        self.relays.iter().map(|relay| &relay.url)
     }
 
     /// The relays as iroh gets them.
     pub(crate) fn configs(&self) -> impl Iterator<Item = Arc<RelayConfig>> {
-        self.0.iter().map(|relay| relay.for_iroh.clone())
+        self.relays.iter().map(|relay| relay.for_iroh.clone())
     }
 
     /// A new map of all relays.
@@ -71,29 +82,42 @@ impl RelayList {
 
     /// The key that a probe of this relay dials. Nobody has it. Each relay has its own, since iroh also sends to a key's earlier relays.
     pub(super) fn probe_key(&self, url: &RelayUrl) -> Option<EndpointId> {
-        let relay = self.0.iter().find(|relay| relay.for_iroh.url == *url)?;
+        let relay = self.relays.iter().find(|relay| relay.for_iroh.url == *url)?;
         Some(*relay.probe_key.get_or_init(|| generate_secret_key().public()))
     }
 
     pub(super) fn is_probe_key(&self, id: &EndpointId) -> bool {
-        self.0.iter().any(|relay| relay.probe_key.get() == Some(id))
+        self.relays.iter().any(|relay| relay.probe_key.get() == Some(id))
     }
 
-    /// An address as iroh has to dial it. For a relay of the list, the node's own token replaces the one in the address, or iroh would
-    /// take it for a second relay.
+    /// An address as iroh has to dial it. For a relay of the list, the node's own token and spelling replace those in the address,
+    /// or iroh would take it for a second relay.
     pub(crate) fn for_iroh(&self, address: TransportAddr) -> TransportAddr {
         let TransportAddr::Relay(url) = &address else { return address };
-        let own = self.0.iter().rfind(|relay| token(&relay.url).is_some() && bare(&relay.url) == bare(url));
-        TransportAddr::Relay(own.map_or_else(|| without_path(url), |relay| relay.for_iroh.url.clone()))
+        let dialed = as_dialed(url, self.is_in_page);
+        let has_own_token = |relay: &&Relay| token(&relay.url).is_some() && is_same(&bare(&relay.url), &bare(url));
+        let own = self.relays.iter().rfind(has_own_token);
+        let own = own.or_else(|| self.relays.iter().rfind(|relay| is_same(&relay.for_iroh.url, &dialed)));
+        TransportAddr::Relay(own.map_or(dialed, |relay| relay.for_iroh.url.clone()))
+    }
+
+    /// One of the node's addresses as iroh reports it, for a lookup service.
+    pub(super) fn for_services(&self, address: TransportAddr) -> TransportAddr {
+        match self.find(&address) {
+            Some(relay) => TransportAddr::Relay(bare(&relay.url)),
+            None => without_token(address),
+        }
     }
 
     /// The node's address as iroh reports it, with the relay's token for the members of its topics.
     pub(super) fn for_members(&self, own: EndpointAddr) -> EndpointAddr {
-        let with_token = |address| {
-            let is_it = |relay: &&Relay| matches!(&address, TransportAddr::Relay(url) if *url == relay.for_iroh.url);
-            self.0.iter().rfind(is_it).map_or(address, |relay| TransportAddr::Relay(relay.url.clone()))
-        };
+        let with_token = |address| self.find(&address).map_or(address, |relay| TransportAddr::Relay(relay.url.clone()));
         EndpointAddr::from_parts(own.id, own.addrs.into_iter().map(with_token))
+    }
+
+    /// The relay that iroh knows by this address.
+    fn find(&self, address: &TransportAddr) -> Option<&Relay> {
+        self.relays.iter().rfind(|relay| matches!(address, TransportAddr::Relay(url) if *url == relay.for_iroh.url))
     }
 }
 
@@ -160,6 +184,23 @@ fn without_path(url: &RelayUrl) -> RelayUrl {
     url.into()
 }
 
+fn as_dialed(url: &RelayUrl, is_in_page: bool) -> RelayUrl {
+    let url = without_path(url);
+    if is_in_page { without_final_dot(&url) } else { url }
+}
+
+pub(super) fn without_final_dot(url: &RelayUrl) -> RelayUrl {
+    let Some(name) = url.domain().and_then(|name| name.strip_suffix('.')) else { return url.clone() };
+    let mut shorter = Url::clone(url);
+    // A name that consists of the dot alone stays as it is.
+    let _ = shorter.set_host(Some(name));
+    shorter.into()
+}
+
+fn is_same(one: &RelayUrl, other: &RelayUrl) -> bool {
+    without_final_dot(one) == without_final_dot(other)
+}
+
 fn bare(url: &RelayUrl) -> RelayUrl {
     without_path(&url_without_token(url))
 }
@@ -224,6 +265,25 @@ mod tests {
             assert_eq!(without_token(relay(given)), relay(public));
             assert_eq!([given, public].map(|url| list.for_iroh(relay(url))), [relay(for_iroh), relay(for_iroh)]);
             assert!(!format!("{list:?}").contains("same"));
+        }
+    }
+
+    #[test]
+    fn a_page_dials_names_without_the_final_dot_and_tells_others_the_whole_name() {
+        let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
+        for given in ["https://a./", "https://a./?token=sesame"] {
+            let page = RelayList::new([given.parse().unwrap()], true);
+            assert_eq!(page.configs().next().unwrap().url.as_str(), "https://a/");
+            assert_eq!(page.for_iroh(relay("https://a./")), relay("https://a/"));
+            assert_eq!(page.for_iroh(relay("https://b.:8/?token=theirs")), relay("https://b:8/?token=theirs"));
+
+            let own = EndpointAddr::from_parts(id, [relay("https://a/")]);
+            assert_eq!(page.for_members(own).addrs, [relay(given)].into());
+            assert_eq!(page.for_services(relay("https://a/")), relay("https://a./"));
+
+            // A page may pass on where it has reached a third member.
+            assert_eq!(list(&[given]).for_iroh(relay("https://a/")), relay("https://a./"));
+            assert_eq!(list(&[given]).for_iroh(relay("https://b./")), relay("https://b./"));
         }
     }
 

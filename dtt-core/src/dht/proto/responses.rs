@@ -21,6 +21,7 @@ impl Kad {
         }
         let Some(request) = self.requests.remove(&answer.transaction) else { return };
 
+        self.table.note_link_worked(request.at);
         // Otherwise nodes that answer ever later could stretch the timeout without end.
         self.round_trips.add(now.saturating_sub(request.at).min(self.query_timeout * MAX_TIMEOUTS));
         if let Some(seen) = answer.seen_from {
@@ -106,6 +107,7 @@ impl Kad {
             request.limits += 1;
             let number = request.job;
             let to = request.to;
+            let asked = request.at;
             let method = request.method;
             let limits = request.limits;
             if limits > 2 {
@@ -116,7 +118,7 @@ impl Kad {
             self.limits.push(Reverse((next, transaction)));
 
             if limits == 2 && method == Method::Get {
-                self.table.fell_silent(to, now);
+                self.table.fell_silent(to, asked, now);
             }
             let state = if limits == 1 { State::Late } else { State::Failed(None) };
             self.set(number, &to, method, state);

@@ -42,6 +42,8 @@ pub enum Outcome {
     FellSilent,
     /// It has never answered.
     Silent,
+    /// No node has answered this query or a later one, so the fault may lie with this machine's link.
+    AllSilent,
 }
 
 #[derive(Debug)]
@@ -54,13 +56,22 @@ pub(super) struct Table {
     /// How many bits the last of the nearest nodes had in common with the target.
     depths: VecDeque<u32>,
     outcomes: VecDeque<(Duration, Outcome)>,
+    /// When the latest query was sent that has got a response.
+    link_worked: Option<Duration>,
 }
 
 impl Default for Table {
     fn default() -> Self {
         let silent = LruCache::sparse(MAX_SILENT);
         let reserve = LruCache::sparse(MAX_RESERVE);
-        Self { nodes: HashMap::new(), silent, reserve, depths: VecDeque::new(), outcomes: VecDeque::new() }
+        Self {
+            nodes: HashMap::new(),
+            silent,
+            reserve,
+            depths: VecDeque::new(),
+            outcomes: VecDeque::new(),
+            link_worked: None,
+        }
     }
 }
 
@@ -95,9 +106,21 @@ impl Table {
         self.nodes.insert(address, NodeEntry { id, answered: now, is_unlimited });
     }
 
-    pub(super) fn fell_silent(&mut self, address: SocketAddr, now: Duration) {
-        let is_known = self.nodes.contains_key(&address);
-        self.note(if is_known { Outcome::FellSilent } else { Outcome::Silent }, now);
+    /// Notes a response of any kind to a query that was sent at the time `asked`.
+    pub(super) fn note_link_worked(&mut self, asked: Duration) {
+        self.link_worked = self.link_worked.max(Some(asked));
+    }
+
+    /// Notes that a query which was sent at the time `asked` has timed out.
+    pub(super) fn fell_silent(&mut self, address: SocketAddr, asked: Duration, now: Duration) {
+        let outcome = if self.link_worked.is_none_or(|worked| worked < asked) {
+            Outcome::AllSilent
+        } else if self.nodes.contains_key(&address) {
+            Outcome::FellSilent
+        } else {
+            Outcome::Silent
+        };
+        self.note(outcome, now);
         self.distrust(address, now);
     }
 

@@ -29,7 +29,7 @@ pub(super) fn with_system_resolver(builder: Builder, _late_answer: Arc<Notify>) 
     builder
 }
 
-pub(super) fn interfaces() -> Vec<(String, IpAddr, u8)> {
+pub(crate) fn interfaces() -> Vec<(String, IpAddr, u8)> {
     Vec::new()
 }
 

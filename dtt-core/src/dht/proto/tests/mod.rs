@@ -20,6 +20,7 @@ use super::{
     Effort, Id, Item, Output, Place, Urgency,
     budget::{Budget, RoundTrips, Share, Verdict},
 };
+use crate::dht::fault::DhtFault;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// A private DHT.
@@ -49,6 +50,37 @@ fn addresses(sent: &[(Duration, SocketAddr)], span: Duration) -> usize {
     let from = |at: usize| sent[at..].iter().take_while(move |(time, _)| *time < sent[at].0 + span);
     let step = (sent.len() / 50).max(1);
     (0..sent.len()).step_by(step).map(|at| from(at).map(|(_, to)| to).collect::<HashSet<_>>().len()).max().unwrap_or(0)
+}
+
+/// Searches while some of the nodes that have answered before are silent, and returns each diagnosis on the way.
+fn faults_while_silent(every_nth: usize, delay: Duration) -> Vec<DhtFault> {
+    let mut world = World::new(SMALL, 1);
+    let client = world.client([9, 9, 9, 9]);
+    let mut faults = Vec::new();
+    for round in 0..20 {
+        for topic in 0..4 {
+            if round >= 5 && topic == 0 {
+                let known = world.kad(client).nodes();
+                world.down.extend(known.into_iter().step_by(every_nth));
+            }
+            world.read(client, &item(topic, 1).0, Urgency::Rest);
+        }
+        world.run(world.now + delay);
+        world.down.clear();
+        for _ in 0..10 {
+            world.run(world.now + SECOND);
+            let now = world.now;
+            faults.extend(DhtFault::of(&world.kad(client).outcomes(now)));
+        }
+    }
+    faults
+}
+
+#[test]
+fn a_link_that_stalls_is_not_taken_for_a_ban() {
+    let stalls = faults_while_silent(1, 4 * SECOND);
+    assert!(stalls.iter().all(|fault| *fault == DhtFault::Unreachable), "{stalls:?}");
+    assert!(faults_while_silent(2, 10 * SECOND).contains(&DhtFault::Blocked));
 }
 
 #[test]
