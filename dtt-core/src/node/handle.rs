@@ -20,6 +20,7 @@ use self::activity::Activity;
 use super::{
     closing::NodeCloser,
     config::{NodeConfig, Relays},
+    default_network,
     endpoint::{bind, closed_endpoint},
     peer_path::PeerPath,
     platform,
@@ -41,7 +42,10 @@ use crate::{
     dht::Dht,
     discovery::{Connector, State},
     gossip::Gossip,
-    peers::{Connections, HolePuncher, PeerUsage, Pinning, UnixSeconds, close_stranded, timers::SWEEP_INTERVAL},
+    peers::{
+        Connections, HolePuncher, PeerUsage, Pinning, UnixSeconds, close_stranded, close_unmoved,
+        timers::SWEEP_INTERVAL,
+    },
     requests::Windows,
     stats::{FoundCounters, NodeStats},
     topic::{Topic, WeakTopic},
@@ -249,6 +253,12 @@ impl Node {
 
         let node = Arc::downgrade(&inner);
         task::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
+        // A page and a simulated node have no routes.
+        if HAS_UDP && inner.endpoint.get().is_some() {
+            let node = Arc::downgrade(&inner);
+            let follow = default_network::follow(inner.endpoint.mode().clone(), move || leave_network(node.clone()));
+            task::spawn(token.clone().run_until_cancelled_owned(follow));
+        }
         let node = Arc::downgrade(&inner);
         let steps = inner.gossip.peers().hole_punch_steps();
         task::spawn(token.clone().run_until_cancelled_owned(hole_puncher.run(steps, move || neighbors(node.clone()))));
@@ -429,6 +439,19 @@ async fn renewed(node: Weak<Inner>) {
             lan.refresh();
         }
         node.network_changed().await;
+    }
+}
+
+/// The machine has another default network, and iroh may not know that.
+async fn leave_network(node: Weak<Inner>) {
+    let Some(renewal) = node.upgrade().map(|node| node.renewal.clone()) else { return };
+    let is_cut_off = close_unmoved(renewal.gossip.peers(), &renewal.connections).await;
+
+    // The connection to the relay stays on the old network too, until iroh's pings fail. iroh 1.4 has no call that makes it reconnect,
+    // so the node takes another endpoint. That would end the program's own connections, if the program uses the endpoint.
+    let is_shared = node.upgrade().is_none_or(|node| node.given.get().is_some());
+    if is_cut_off && renewal.endpoint.has_relays() && !is_shared && Box::pin(renewal.renew()).await {
+        renewed(node).await;
     }
 }
 

@@ -7,6 +7,8 @@ mod closing;
 #[cfg(feature = "net")]
 mod config;
 #[cfg(feature = "net")]
+mod default_network;
+#[cfg(feature = "net")]
 mod diagnosis;
 #[cfg(feature = "net")]
 mod endpoint;

@@ -1,5 +1,5 @@
-//! Rebinds a node's endpoint: after a suspension, and when the system has closed its sockets and iroh does not reopen
-//! them.
+//! Rebinds a node's endpoint: after a suspension, when the system has closed its sockets and iroh does not reopen them, and when iroh
+//! has missed a change of network.
 
 use std::{
     net::SocketAddr,
@@ -181,8 +181,8 @@ impl Renewal {
         // A router that is left alone would wait until the node's topics have ended.
         worker::drop_on_worker(router).await;
         let _ = timeout(timers::OLD_ENDPOINT_CLOSE_TIMEOUT, endpoint.close()).await;
-        worker::drop_on_worker(endpoint).await;
-        tracing::info!(target: "dtt::node", "the node had lost its sockets, and has others");
+        worker::drop_on_worker(AbortOnDrop(Some(endpoint))).await;
+        tracing::info!(target: "dtt::node", "the node could not use its sockets any longer, and has others");
         is_renewed
     }
 }

@@ -22,10 +22,14 @@ use super::{timers, usage::PeerUsage};
 use crate::{
     base::{
         connection::{Connection, Transport, WeakTransport},
+        routes::sends_from,
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
-    transport::{Connectivity, REPLACEMENT_ALPN, address_ranking},
+    transport::{
+        Connectivity, REPLACEMENT_ALPN,
+        address_ranking::{self, Address},
+    },
 };
 
 /// Round trips after which QUIC stops repeating a close at the latest: three probe time-outs. Each takes the round trip
@@ -108,6 +112,22 @@ impl Connections {
             established.local_ip.is_some_and(|local_ip| !address_ranking::is_own(local_ip)).then_some(connection)
         });
         all.collect()
+    }
+
+    /// A stranded connection has answered, so it now runs over the address that the system chooses. A pinned one does not report that.
+    pub(super) fn note_moved(&self, connection: &Connection) {
+        let remote = connection.paths().into_iter().find_map(|path| path.selected.and(path.remote.ip()));
+        let local_ip = remote.and_then(sends_from);
+        for established in self.lock().iter_mut() {
+            if established.open().is_some_and(|open| open.id() == connection.id()) {
+                established.local_ip = local_ip;
+            }
+        }
+    }
+
+    /// The open gossip connections.
+    pub(super) fn all(&self) -> Vec<Connection> {
+        self.lock().iter().filter_map(Watched::open).filter(|connection| connection.is_gossip()).collect()
     }
 
     /// The gossip connections that have no path beside this relay.

@@ -2,30 +2,95 @@
 //!
 //! QUIC moves many connections to the new address by itself, but not all. Only the side that dialed may open another path, and if that is
 //! the peer, nothing tells it where this node is now (iroh 1.4, `open_path_on_conn`). It would go on sending to the old address until that
-//! times out, after 15 s or more. So a connection whose address has gone ends here. Then the topics dial the peer again, and the peer
+//! times out, after 15 s or more. So a connection that has not moved ends here. Then the topics dial the peer again, and the peer
 //! closes its end. The same holds for a connection through a relay that has failed.
+//!
+//! Closing fails the open requests, so a connection that may have moved is probed first.
 
-use futures_util::StreamExt;
+use bytes::Bytes;
+use futures_util::{StreamExt, future::join_all};
 
-use super::{connections::Connections, manager::Peers};
-use crate::{base::connection::Connection, transport::SharedEndpoint};
+use super::{connections::Connections, manager::Peers, timers};
+use crate::{
+    base::{connection::Connection, time::sleep},
+    transport::{
+        SharedEndpoint,
+        address_ranking::{self, Address},
+    },
+};
+
+/// Probes on a connection that may have moved. Some may get lost.
+const PROBES: u32 = 8;
+/// Added to `MIGRATION_TIMEOUT`. Each end validates the new path, and then a probe has to be acknowledged.
+const ROUND_TRIPS: u32 = 3;
 
 /// Ends connections whenever their address or their relay has gone and there is another one, for as long as the endpoint is there.
 pub(crate) async fn close_stranded(peers: Peers, connections: Connections, endpoint: SharedEndpoint) {
-    let close = |left: Vec<Connection>| {
-        for connection in left {
-            let peer = connection.remote_id();
-            tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a connection has not moved with this machine");
-            peers.close_dead(&connection);
+    let check = async |connection: Connection| {
+        if connection.is_client() && answers(&connection).await {
+            connections.note_moved(&connection);
+        } else {
+            close(&peers, &connection);
         }
     };
     let addresses = async {
         let mut addresses = endpoint.addresses();
         while let Some(address) = addresses.next().await {
             if !address.ip_addrs().all(|address| address.ip().is_loopback()) {
-                close(connections.stranded());
+                join_all(connections.stranded().into_iter().map(&check)).await;
             }
         }
     };
-    tokio::join!(addresses, endpoint.fail_over(|relay| close(connections.only_through(relay))));
+    let relays = endpoint.fail_over(|relay| {
+        for connection in connections.only_through(relay) {
+            close(&peers, &connection);
+        }
+    });
+    tokio::join!(addresses, relays);
+}
+
+/// Ends the connections that no longer work after the machine has got another default network. Returns whether the node may be cut off:
+/// either it has no connection, or all those that leave the local networks were silent.
+pub(crate) async fn close_unmoved(peers: &Peers, connections: &Connections) -> bool {
+    let all = connections.all();
+    let check = async |connection: &Connection| {
+        // Acknowledgments of earlier packets may still arrive over the old network.
+        sleep(timers::MIGRATION_DELAY + connection.round_trip().unwrap_or_default()).await;
+        let has_answered = answers(connection).await;
+        if !has_answered {
+            close(peers, connection);
+        }
+        has_answered
+    };
+    let answered = join_all(all.iter().filter(|connection| !is_local(connection)).map(check)).await;
+
+    let are_all_silent = !answered.is_empty() && !answered.contains(&true);
+    all.is_empty() || are_all_silent
+}
+
+/// A path within a local network does not take the default route.
+fn is_local(connection: &Connection) -> bool {
+    let selected = connection.paths().into_iter().find(|path| path.selected.is_some());
+    selected.and_then(|path| path.remote.ip()).is_some_and(address_ranking::is_near)
+}
+
+/// Only an acknowledgment counts, since a path may work in one direction.
+async fn answers(connection: &Connection) -> bool {
+    let acks = connection.counters().acks;
+    let limit = timers::MIGRATION_TIMEOUT + connection.round_trip().unwrap_or_default() * ROUND_TRIPS;
+    for _ in 0..PROBES {
+        // An empty datagram elicits an acknowledgment (RFC 9221).
+        connection.send_datagram(Bytes::new());
+        sleep(limit / PROBES).await;
+        if connection.counters().acks != acks {
+            return true;
+        }
+    }
+    false
+}
+
+fn close(peers: &Peers, connection: &Connection) {
+    let peer = connection.remote_id();
+    tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a connection has not moved with this machine");
+    peers.close_dead(connection);
 }

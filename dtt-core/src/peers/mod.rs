@@ -37,7 +37,7 @@ pub(crate) use self::{
     established::Established,
     framing::{Frames, StreamError, framed, frames, poll_frame},
     manager::{PROTOCOL_ERROR, Peers, UnixSeconds, peer_span},
-    migration::close_stranded,
+    migration::{close_stranded, close_unmoved},
     nat_traversal::{hole_punching::HolePuncher, reservation, tunneling},
     pinning::Pinning,
     stream_auth::{Header, Proofs, Proven, StreamAuth},

@@ -4,15 +4,21 @@
 //! nine tenths of an idle member's traffic. Only the dialer starts a round. So the dialer [replaces](super::replacement) a settled
 //! connection with a [pinned](crate::transport::SharedEndpoint::connect_pinned) one, which iroh leaves alone.
 //!
-//! A pinned connection finds no better path. So when either end gets a new IP address, the dialer makes an ordinary connection beside it. If
-//! that one finds a better path, it takes over. A pinned connection whose path breaks is closed and dialed again like any other.
+//! A pinned connection finds no better path. So when either end gets a new IP address, or when the path has become far slower, the dialer
+//! makes an ordinary connection beside it. If that one finds a better path, it takes over. A pinned connection whose path breaks is closed
+//! and dialed again like any other.
 
-use std::{collections::BTreeSet, future::pending, net::IpAddr};
+mod slowdown;
 
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+
+use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use iroh::{EndpointAddr, TransportAddr};
-use tokio::sync::{mpsc, watch};
+use rand::RngExt;
+use tokio::sync::{Semaphore, mpsc, watch};
 
+use self::slowdown::Slowdown;
 use super::{
     connections::Connections,
     established::Established,
@@ -23,11 +29,20 @@ use super::{
 };
 use crate::{
     base::{
-        connection::{Connection, Path},
+        connection::{Connection, Path, SendStream},
+        random,
         time::{Elapsed, Instant, sleep, timeout},
     },
     transport::{HOLE_PUNCHING_REPEATS_ABOVE, PinnedDial, address_ranking},
 };
+
+/// Searches for a better path that a node runs or asks for at once. Each takes a second connection, and the process does not return the
+/// memory of a peak.
+const MAX_SEARCHES: usize = 8;
+/// A search takes this many round trips beyond the time for hole punching, to exchange addresses and to validate a path.
+const SEARCH_ROUND_TRIPS: u32 = 4;
+/// Probes on both connections before their round trips are compared. Each sample moves QUIC's average by an eighth (RFC 9002, 5.3).
+const COMPARISON_PROBES: u32 = 40;
 
 /// A node's part in pinning, at both ends of a connection. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -36,6 +51,7 @@ pub(crate) struct Pinning {
     connections: Connections,
     /// When this node last got an IP address that it did not have before.
     new_address_at: watch::Sender<Instant>,
+    searches: Arc<Semaphore>,
 }
 
 /// Why a connection has not been replaced.
@@ -57,7 +73,8 @@ enum Failure {
 
 impl Pinning {
     pub(crate) fn new(peers: Peers, connections: Connections) -> Self {
-        Self { peers, connections, new_address_at: watch::Sender::new(Instant::now()) }
+        let searches = Arc::new(Semaphore::new(MAX_SEARCHES));
+        Self { peers, connections, new_address_at: watch::Sender::new(Instant::now()), searches }
     }
 
     /// Follows each connection that the node dials after this call. The future runs for the node's lifetime.
@@ -82,7 +99,7 @@ impl Pinning {
     /// Serves a connection that a peer has dialed as a replacement.
     pub(crate) async fn accept(&self, new: Connection) {
         let peer = new.remote_id();
-        let (replacement, Signals { mut send, frames }) = match Replacement::accept(&self.peers, &self.connections, new)
+        let (replacement, Signals { send, frames }) = match Replacement::accept(&self.peers, &self.connections, new)
             .await
         {
             Ok(accepted) => accepted,
@@ -92,23 +109,41 @@ impl Pinning {
             }
         };
 
-        let report_new_addresses = async {
-            let mut new_addresses = self.new_addresses();
+        // A closed connection keeps its memory while any handle lives, so the handle must end with this step.
+        let new = replacement.new.clone();
+        let close_old = async move { replacement.close_old(frames).await };
+        tokio::join!(close_old, while_open(&new, self.report_new_addresses(send)));
+    }
+
+    /// Each report makes the dialer search for a better path, so the dialers get their reports in turn.
+    async fn report_new_addresses(&self, mut send: SendStream) {
+        let mut new_addresses = self.new_addresses();
+        while new_addresses.changed().await.is_ok() {
+            let _turn = self.searches.acquire().await;
+            new_addresses.mark_unchanged();
             // The dialer of an ordinary connection has stopped reading, since iroh tells it the addresses.
-            while new_addresses.changed().await.is_ok() && signal(&mut send).await.is_ok() {}
-        };
-        tokio::join!(replacement.close_old(frames), while_open(&replacement.new, report_new_addresses));
+            if signal(&mut send).await.is_err() {
+                return;
+            }
+            sleep(timers::HOLE_PUNCHING_TIME).await;
+        }
     }
 
     /// Replaces a dialed connection with a pinned and an ordinary one in turn. Ends with the connection, or when the peer refuses.
     async fn follow(&self, mut ordinary: Established) -> Option<()> {
+        let jitter = random::rng().random_range(Duration::ZERO..timers::PINNING_JITTER);
+        while_open(&ordinary, sleep(jitter)).await?;
+
+        let mut slowdown = Slowdown::default();
         loop {
             let (pinned, Signals { send, frames }) = while_open(&ordinary, self.pin_when_settled(&ordinary)).await??;
             drop(ordinary);
 
             // A request or a tunnel may keep the old connection for long, which must not delay the change to a better path.
-            let unpin = while_open(&pinned.new, self.unpin_for_better_path(&pinned.new, frames));
-            let ((), unpinned) = tokio::join!(pinned.release_old(send), unpin);
+            let new = pinned.new.clone();
+            let release_old = async move { pinned.release_old(send).await };
+            let unpin = while_open(&new, self.unpin_for_better_path(&new, frames, &mut slowdown));
+            let ((), unpinned) = tokio::join!(release_old, unpin);
             let (unpinned, Signals { send, .. }) = unpinned?;
 
             unpinned.release_old(send).await;
@@ -136,7 +171,7 @@ impl Pinning {
         let path = direct_path(connection)?;
         let is_on_this_machine = matches!(path.remote, TransportAddr::Ip(remote) if remote.ip().is_loopback());
         let is_costly = path.round_trip > HOLE_PUNCHING_REPEATS_ABOVE && !is_on_this_machine;
-        if !is_costly || !self.peers.usage().is_used(&connection.remote_id()) {
+        if !is_costly || !self.is_worth_replacing(connection) {
             return None;
         }
 
@@ -145,6 +180,12 @@ impl Pinning {
         sleep(timers::PINNING_QUIET_TIME).await;
         let is_quiet = connection.counters().stream == frames;
         (is_quiet && !self.peers.endpoint().mode().is_paused()).then_some(path)
+    }
+
+    /// A tunnel would keep the old connection open, and the node would pay for both.
+    fn is_worth_replacing(&self, connection: &Connection) -> bool {
+        let peer = connection.remote_id();
+        self.peers.usage().is_used(&peer) && !self.peers.usage().has_tunnels(&peer)
     }
 
     async fn pin(&self, ordinary: &Established, path: Path) -> Result<(Replacement, Signals), Failure> {
@@ -165,14 +206,20 @@ impl Pinning {
         Ok(Replacement::offer(&self.peers, &self.connections, ordinary, pinned).await?)
     }
 
-    async fn unpin_for_better_path(&self, pinned: &Established, mut reports: Frames) -> (Replacement, Signals) {
+    async fn unpin_for_better_path(
+        &self,
+        pinned: &Established,
+        mut reports: Frames,
+        slowdown: &mut Slowdown,
+    ) -> (Replacement, Signals) {
         let mut new_addresses = self.new_addresses();
+        slowdown.begin_path();
         loop {
             tokio::select! {
                 Ok(()) = new_addresses.changed() => {}
                 // The stream ends only if the peer is closing.
                 Ok(()) = await_signal(&mut reports) => {}
-                else => pending().await,
+                () = slowdown.until_slow(|| pinned.connection.round_trip()) => {}
             }
             if let Some(unpinned) = self.unpin_until_decided(pinned).await {
                 return unpinned;
@@ -197,8 +244,15 @@ impl Pinning {
 
     /// A path that is only as good must not take over. The peer's iroh would keep the old one selected, and might then send through the relay.
     async fn unpin(&self, pinned: &Established) -> Result<(Replacement, Signals), Failure> {
-        let present = direct_path(&pinned.connection).ok_or(Failure::PathChanged)?;
-        let peer = EndpointAddr::from_parts(pinned.connection.remote_id(), [present.remote.clone()]);
+        let ordinary = self.search(&pinned.connection).await?;
+        Ok(Replacement::offer(&self.peers, &self.connections, pinned, ordinary).await?)
+    }
+
+    /// An ordinary connection that has a much better path than the pinned one.
+    async fn search(&self, pinned: &Connection) -> Result<Connection, Failure> {
+        let _turn = self.searches.acquire().await;
+        let present = direct_path(pinned).ok_or(Failure::PathChanged)?;
+        let peer = EndpointAddr::from_parts(pinned.remote_id(), [present.remote.clone()]);
         let dial = self.peers.endpoint().connect_unpinned(peer);
         let ordinary = timeout(timers::DIAL_TIMEOUT, dial).await?.map_err(Failure::Dial)?;
 
@@ -207,8 +261,11 @@ impl Pinning {
                 sleep(timers::PATH_PROBE_INTERVAL).await;
             }
         };
-        timeout(timers::HOLE_PUNCHING_TIME, has_better_path).await.or(Err(Failure::NoBetterPath))?;
-        Ok(Replacement::offer(&self.peers, &self.connections, pinned, ordinary).await?)
+        let limit = timers::HOLE_PUNCHING_TIME + present.round_trip * SEARCH_ROUND_TRIPS;
+        timeout(limit, has_better_path).await.or(Err(Failure::NoBetterPath))?;
+
+        let is_local = direct_path(&ordinary).is_some_and(|path| has_become_local(&path, &present));
+        if is_local || stays_much_better(&ordinary, pinned).await { Ok(ordinary) } else { Err(Failure::NoBetterPath) }
     }
 
     /// Ports are left out, because some NATs show another port to each observer.
@@ -234,12 +291,31 @@ impl Pinning {
     }
 }
 
-/// A new path has a single sample of its round trip, which a busy machine inflates. So a path within the local network counts in any case.
+/// Compares two connections during the same seconds. On a full link, all paths wait in one queue, and a path that was measured just
+/// when the queue was short only looks better.
+async fn stays_much_better(candidate: &Connection, present: &Connection) -> bool {
+    for _ in 0..COMPARISON_PROBES {
+        // An empty datagram elicits an acknowledgment (RFC 9221).
+        candidate.send_datagram(Bytes::new());
+        present.send_datagram(Bytes::new());
+        sleep(timers::PATH_PROBE_INTERVAL).await;
+    }
+    // The probes may still be in the queue.
+    sleep(present.round_trip().unwrap_or_default()).await;
+
+    let paths = direct_path(candidate).zip(direct_path(present));
+    paths.is_some_and(|(candidate, present)| is_much_better(&candidate, &present))
+}
+
 fn is_much_better(path: &Path, present: &Path) -> bool {
+    has_become_local(path, present) || path.round_trip * 2 <= present.round_trip
+}
+
+/// A new path has a single sample of its round trip, which a busy machine inflates. So a path within the local network counts in any case.
+fn has_become_local(path: &Path, present: &Path) -> bool {
     let is_near =
         |path: &Path| matches!(path.remote, TransportAddr::Ip(remote) if address_ranking::is_near(remote.ip()));
-    let has_become_local = path.remote != present.remote && is_near(path) && !is_near(present);
-    has_become_local || path.round_trip * 2 <= present.round_trip
+    path.remote != present.remote && is_near(path) && !is_near(present)
 }
 
 /// The selected path of a connection, if that path is direct.

@@ -29,13 +29,29 @@ pub(super) const REQUEST_LINGER: Duration = Duration::from_secs(4);
 
 /// The time before a connection is pinned, and between attempts. A short job ends before the first one.
 pub(super) const PINNING_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(20), Duration::from_secs(3600));
+/// The first attempt waits up to this much longer. A keeper's leaves connect together after its restart, and each replacement costs the
+/// keeper a second connection for about 10 s.
+pub(super) const PINNING_JITTER: Duration = Duration::from_secs(60);
 /// A connection that carries nothing for so long is not in the middle of a transfer.
 pub(super) const PINNING_QUIET_TIME: Duration = Duration::from_millis(500);
 /// Within this time, iroh has tried a new address.
 pub(super) const HOLE_PUNCHING_TIME: Duration = Duration::from_secs(5);
+/// How often the round trip of a pinned connection is read. An idle connection measures it as often, by its keep-alives.
+pub(super) const ROUND_TRIP_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// A path that has become slower by less than this is not worth a search, whatever the factor.
+pub(super) const MIN_SLOWDOWN: Duration = Duration::from_millis(100);
+/// How long a pinned path has to stay slow before a better one is searched for. Each search doubles that, since the link may only be full.
+pub(super) const SLOW_PATH_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(30), Duration::from_secs(3600));
 /// A replaced connection has to answer a probe within this time, and then carry nothing for as long. Tests wait less, so that a stream
 /// which nobody waits for shows as a loss.
 pub(super) const REPLACEMENT_QUIET_TIME: Duration = Duration::from_millis(if cfg!(test) { 10 } else { 2500 });
+
+// Changes of network
+
+/// iroh looks at the machine's networks 250 ms after it is told of a change, and only then moves its connections.
+pub(super) const MIGRATION_DELAY: Duration = Duration::from_millis(300);
+/// A connection that has moved answers within this time, plus some round trips.
+pub(super) const MIGRATION_TIMEOUT: Duration = Duration::from_millis(400);
 
 // Restarted peers
 

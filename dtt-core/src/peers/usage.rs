@@ -23,6 +23,8 @@ struct Inner {
     requests: Mutex<HashMap<EndpointId, (usize, Instant)>>,
     /// The number of open control streams on each connection that has any, by the connection's id.
     streams: Mutex<HashMap<usize, usize>>,
+    /// The number of tunnels that run over the connections to each peer that has any.
+    tunnels: Mutex<HashMap<EndpointId, usize>>,
     /// Notified when a peer is no neighbor on any topic any more.
     gone: Notify,
 }
@@ -54,11 +56,25 @@ pub(super) struct OpenStream(PeerUsage, usize);
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        if let Entry::Occupied(mut count) = self.0.0.streams.lock().unpoisoned().entry(self.1) {
-            *count.get_mut() -= 1;
-            if *count.get() == 0 {
-                count.remove();
-            }
+        count_down(self.0.0.streams.lock().unpoisoned().entry(self.1));
+    }
+}
+
+/// A tunnel over a connection to a peer, at one of the tunnel's ends or at its forwarder.
+#[derive(Debug)]
+pub(super) struct OpenTunnel(PeerUsage, EndpointId);
+
+impl Drop for OpenTunnel {
+    fn drop(&mut self) {
+        count_down(self.0.0.tunnels.lock().unpoisoned().entry(self.1));
+    }
+}
+
+fn count_down<K>(entry: Entry<'_, K, usize>) {
+    if let Entry::Occupied(mut count) = entry {
+        *count.get_mut() -= 1;
+        if *count.get() == 0 {
+            count.remove();
         }
     }
 }
@@ -86,6 +102,16 @@ impl PeerUsage {
 
     pub(super) fn has_streams(&self, connection: &Connection) -> bool {
         self.0.streams.lock().unpoisoned().contains_key(&connection.id())
+    }
+
+    /// Counts a tunnel over a connection to this peer while the guard lives.
+    pub(super) fn tunnel(&self, peer: EndpointId) -> OpenTunnel {
+        *self.0.tunnels.lock().unpoisoned().entry(peer).or_default() += 1;
+        OpenTunnel(self.clone(), peer)
+    }
+
+    pub(super) fn has_tunnels(&self, peer: &EndpointId) -> bool {
+        self.0.tunnels.lock().unpoisoned().contains_key(peer)
     }
 
     /// Whether the connection to a peer is needed.

@@ -5,7 +5,10 @@
 //! has confirmed the handshake. iroh does not promise to leave such a connection alone, so a test below checks it.
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -32,6 +35,8 @@ use crate::base::{
 
 /// The TLS alert with which a server refuses a protocol (RFC 7301, 3.2).
 const NO_APPLICATION_PROTOCOL: u8 = 120;
+/// How far the id of a connection's path may advance between two looks at it.
+const MAX_PATH_ID_STEP: u32 = 16;
 
 #[derive(Debug)]
 struct Pinned {
@@ -39,6 +44,8 @@ struct Pinned {
     peer: EndpointId,
     /// iroh reports no path for this connection. Its handshake has taken the path that was selected for the peer.
     path: Path,
+    /// QUIC's id of that path. When this machine loses the path's address, QUIC opens a path to the same peer under a higher id.
+    path_id: AtomicU32,
     this: Weak<Self>,
 }
 
@@ -61,7 +68,7 @@ pub(super) async fn establish(dial: Connecting, mut path: Path) -> Result<Pinned
     if quic.remote_id().ok() != Some(peer) {
         return Err("the peer has another key".to_owned());
     }
-    let pinned = Arc::<Pinned>::new_cyclic(|this| Pinned { quic, peer, path, this: this.clone() });
+    let pinned = Arc::<Pinned>::new_cyclic(|this| Pinned { quic, peer, path, path_id: 0.into(), this: this.clone() });
     Ok(PinnedDial::Connected(pinned))
 }
 
@@ -100,7 +107,14 @@ fn failed(error: &ConnectionError) -> Result<PinnedDial, String> {
 
 impl Pinned {
     fn current_round_trip(&self) -> Duration {
-        self.quic.rtt(PathId::ZERO).unwrap_or(self.path.round_trip)
+        let first = self.path_id.load(Ordering::Relaxed);
+        for id in first..=first.saturating_add(MAX_PATH_ID_STEP) {
+            if let Some(round_trip) = self.quic.rtt(PathId::from(id)) {
+                self.path_id.store(id, Ordering::Relaxed);
+                return round_trip;
+            }
+        }
+        self.path.round_trip
     }
 }
 

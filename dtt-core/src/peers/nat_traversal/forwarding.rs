@@ -138,6 +138,7 @@ impl Forwarder {
         };
 
         let _used = self.peers.usage().using(target);
+        let _tunnel = [dialer, target].map(|end| self.peers.usage().tunnel(end));
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
         let (mut onward, mut back) =
             open_stream(&self.peers, &connection, auth, &request, timers::TUNNEL_OPEN_TIMEOUT, MAX_PACKET).await?;

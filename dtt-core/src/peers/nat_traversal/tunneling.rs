@@ -161,6 +161,7 @@ pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFutur
 
     Box::pin(async move {
         let _used = used;
+        let _tunnel = peers.usage().tunnel(forwarder);
         let mut packets = packets(frames);
         let incoming = async {
             while let Some(packet) = packets.next().await {

@@ -22,6 +22,7 @@ use crate::{
         StreamAuth,
         control::open_stream,
         framing::{frames, read_frame, write_frame},
+        tunneling::until,
     },
     topic::Topic,
     wire::v2::{Forwarding, Ticket, TopicKeys, access::Role},
@@ -200,7 +201,7 @@ async fn an_open_request_of_either_end_keeps_the_old_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tunnel_keeps_the_old_connection() {
+async fn a_tunnel_prevents_pinning_or_else_keeps_the_old_connection() {
     let ticket = Ticket::random();
     let ([dialer, forwarder], topics) = pair(&ticket, true).await;
     let target = node(true).await;
@@ -216,12 +217,35 @@ async fn a_tunnel_keeps_the_old_connection() {
     read_frame(&mut packets, PATIENCE).await.unwrap();
     write_frame(&mut send, &[], PATIENCE).await.unwrap();
 
+    // The forwarder and the target would not pin their connection now. The dialer is played by hand, and has not counted the tunnel.
+    for (node, peer) in [(&forwarder, &dialer), (&forwarder, &target), (&target, &forwarder)] {
+        let pinning = node.pinning().unwrap();
+        let connection = pinning.peers.connection_to(&peer.id()).unwrap().connection;
+        patiently(until(|| !pinning.is_worth_replacing(&connection))).await;
+        assert!(pinning.peers.usage().is_used(&peer.id()));
+    }
+
     let (replacement, signals) = pin(&pinning, &old).await.unwrap();
     let closes = stays_open(&replacement, signals).await;
     assert!(!matches!(packets.next().now_or_never(), Some(None | Some(Err(_)))), "the tunnel has ended");
 
     drop((send, packets));
     closes.await;
+
+    let pinning = target.pinning().unwrap();
+    let connection = dialed(&pinning, forwarder.id()).connection;
+    patiently(until(|| pinning.is_worth_replacing(&connection))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_acceptor_frees_a_replaced_connection() {
+    let (nodes, _topics) = pair(&Ticket::random(), true).await;
+    let far_ends = nodes[1].pinning().unwrap().peers;
+    let old = far_ends.connection_to(&nodes[0].id()).unwrap().connection.downgrade();
+
+    let pinning = nodes[0].pinning().unwrap();
+    let _pinned = finish(pin(&pinning, &dialed(&pinning, nodes[1].id())).await).await;
+    patiently(until(|| old.upgrade().is_none())).await;
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::{
     sync::Mutex,
 };
 
-use dtt_lab_net::{Bridge, Host, Link, Namespace, Nat, Peer, Process, Relay, World, libtorrent};
+use dtt_lab_net::{Bridge, Host, Link, Namespace, Nat, Peer, Port, Process, Relay, World, libtorrent};
 
 use super::{
     name_server::NameServer,
@@ -148,7 +148,13 @@ impl Internet {
         Peer::start_on_with_options(host, index, &[&defaults, options].concat()).unwrap()
     }
 
-    /// The same on a network of its own.
+    /// A member with a public IPv4 address, and without a relay.
+    pub(super) fn server(&self, index: u8) -> Peer {
+        let host = self.world.lock().unwrap().host(Ipv4Addr::new(44, 128, 0, index)).unwrap();
+        Peer::start_on_with_options(host, index, &[&format!("dht.bootstrap={IPV4_DHT}:6881")]).unwrap()
+    }
+
+    /// A member with the default options and these, on a network of its own.
     pub(super) fn member(&self, index: u8, access: Access, options: &[&str]) -> (Peer, Network) {
         let member = self.offline_member(index, options);
         let network = self.network(index, access);
@@ -164,6 +170,25 @@ impl Network {
 
     pub(super) fn connect(&self, member: &Peer) {
         self.attach(member, 1500, 100);
+    }
+
+    /// The host gets this network too, and goes on using the one that it has.
+    pub(super) fn connect_as_spare(&self, member: &Peer) {
+        self.attach(member, 1500, 200);
+    }
+
+    /// This network takes the host's IPv4 traffic, and the host sees no default route, like an app on Android. Two routes for the halves of
+    /// the address space take its place.
+    pub(super) fn become_hidden_default(&self, member: &Peer) {
+        let host = member.host().namespace();
+        for half in ["0.0.0.0/1", "128.0.0.0/1"] {
+            host.ip(&format!("route replace {half} via 172.16.{}.1", self.index)).unwrap();
+        }
+        host.ip("route flush exact 0.0.0.0/0").unwrap();
+    }
+
+    pub(super) fn port(&self) -> Port {
+        self.behind_router.port()
     }
 
     /// This network becomes the host's VPN. The tunnel takes the default routes, passes 1,280 bytes, and drops fragments.

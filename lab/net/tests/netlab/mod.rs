@@ -1,5 +1,6 @@
 mod crashes;
 mod delivery;
+mod handover;
 mod internet;
 mod joins;
 mod name_server;
@@ -148,7 +149,7 @@ mod short {
 mod full {
     use super::{
         crashes::{Crashes, crashes},
-        delivery, joins, names, nat, odd, offline, phones, pinning, relays, routers, takeover, trouble,
+        delivery, handover, joins, names, nat, odd, offline, phones, pinning, relays, routers, takeover, trouble,
     };
     use dtt_lab_net::{
         DhtKind::{self, Libtorrent, Mainline},
@@ -414,6 +415,31 @@ mod full {
     #[test]
     fn pinned_and_changed() {
         pinning::changes();
+    }
+
+    #[test]
+    fn idle_packets() {
+        pinning::idle_packets();
+    }
+
+    #[test]
+    fn pinned_and_slow() {
+        pinning::slow_path();
+    }
+
+    #[test]
+    fn pinned_fleet() {
+        pinning::fleet();
+    }
+
+    #[test]
+    fn hidden_route() {
+        handover::hidden_route();
+    }
+
+    #[test]
+    fn request_across_a_handover() {
+        handover::open_request();
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::{
 const WELL_KNOWN: Access = Nat64("64:ff9b::/96");
 /// With this length, the IPv4 address lies on both sides of the reserved byte.
 const CARRIERS_OWN: Access = Nat64("3fff:0:64::/48");
-const NO_RELAY: [&str; 2] = ["relays=disabled", "address_lookups=disabled"];
+pub(super) const NO_RELAY: [&str; 2] = ["relays=disabled", "address_lookups=disabled"];
 const TO_DHT: &str = "udp dport 6881";
 const LIMIT: Duration = Duration::from_secs(90);
 

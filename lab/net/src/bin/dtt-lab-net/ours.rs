@@ -9,6 +9,10 @@ use iroh::EndpointAddr;
 
 use crate::{Joined, Peer, SECRET, indices, lines, topic};
 
+/// A request with this content is answered only after `SLOW_ANSWER`.
+const SLOW: &[u8] = b"slow";
+const SLOW_ANSWER: Duration = Duration::from_secs(8);
+
 pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
     let (indices, mut lines) = (indices(), lines());
     let topic = topic(&mut lines).await?;
@@ -33,6 +37,9 @@ pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
     if let Ok(mut requests) = topic.requests() {
         tokio::spawn(async move {
             while let Some(request) = requests.next().await {
+                if request.content == SLOW {
+                    tokio::time::sleep(SLOW_ANSWER).await;
+                }
                 let _ = request.answer(request.content.clone());
             }
         });
@@ -88,6 +95,10 @@ async fn obey(config: &NodeConfig, node: &Node, topic: &Topic, line: &str) -> Re
                 other => println!("answer {:?}", other.map(|answer| answer.len())),
             }
         }
+        Some(("slow-request", index)) => {
+            let answer = topic.request(key(index.parse()?).public(), SLOW, Duration::from_secs(60)).await;
+            println!("answer {:?}", answer.map(|answer| answer.len()));
+        }
         Some(("dial", rest)) => {
             let (index, address) = rest.split_once(' ').context("no address")?;
             let member = EndpointAddr::new(key(index.parse()?).public()).with_ip_addr(address.parse()?);
@@ -106,6 +117,10 @@ async fn obey(config: &NodeConfig, node: &Node, topic: &Topic, line: &str) -> Re
         None if line == "resume" => {
             node.resume().await;
             println!("answer resumed");
+        }
+        None if line == "network-changed" => {
+            node.network_changed().await;
+            println!("answer told");
         }
         None if line == "served" => println!("served {}", topic.stats().payloads_served),
         None if line == "found" => println!("answer {:?}", node.stats().await.first_neighbors),

@@ -1,0 +1,81 @@
+//! A phone has Wi-Fi and mobile data, and changes from one to the other.
+
+use std::{
+    thread::{scope, sleep},
+    time::{Duration, Instant},
+};
+
+use super::{
+    internet::Access::Ipv4,
+    phones::{NO_RELAY, admit, exchange, found, row, side_by_side},
+    pinning::settle,
+};
+
+const LIMIT: Duration = Duration::from_secs(90);
+/// A node that misses the change recovers only by its timeouts, which add up to more than this.
+const BEFORE_TIMEOUTS: Duration = Duration::from_secs(9);
+
+#[derive(Debug, PartialEq, Eq)]
+enum Partner {
+    /// It has a public address, and neither member has a relay.
+    Server,
+    /// The phone has to reach its relay again before the two can meet.
+    BehindNat,
+}
+
+/// Wi-Fi loses its uplink and keeps its address, and the phone's app cannot see the routing table.
+pub(crate) fn hidden_route() {
+    side_by_side("hidden-route", &[Partner::Server, Partner::BehindNat], |internet, kind, index| {
+        let (partner, _its_home, options) = match kind {
+            Partner::Server => (internet.server(index), None, &NO_RELAY[..]),
+            Partner::BehindNat => {
+                let (partner, home) = internet.member(index, Ipv4, &[]);
+                (partner, Some(home), &[][..])
+            }
+        };
+        let (phone, wifi) = internet.member(index + 1, Ipv4, options);
+        let mobile = internet.network(index + 2, Ipv4);
+        mobile.connect_as_spare(&phone);
+        wifi.become_hidden_default(&phone);
+        let mut swarm = settle([partner, phone], &format!("{kind:?}"));
+
+        wifi.block("meta l4proto { tcp, udp }");
+        mobile.become_hidden_default(swarm.peer(1));
+        let begin = Instant::now();
+        swarm.peer(1).ask("network-changed").unwrap();
+        let took = exchange(&mut swarm, LIMIT).map(|_| begin.elapsed());
+
+        // A notice without a change must end nothing.
+        swarm.peer(1).ask("network-changed").unwrap();
+        assert_eq!(swarm.peer(1).ask(&format!("slow-request {index}")).unwrap(), "Ok(4)", "{kind:?}");
+        row(&format!("a hidden default route changes: {kind:?}"), took).took_at_most(BEFORE_TIMEOUTS)
+    });
+}
+
+/// The phone gets a second network, and loses the first one while a request is open. The connection is pinned by then, or not yet.
+pub(crate) fn open_request() {
+    side_by_side("open-request", &[true, false], |internet, is_pinned, index| {
+        let server = internet.server(index);
+        let (phone, wifi) = internet.member(index + 1, Ipv4, &NO_RELAY);
+        let topic = format!("handover {index}");
+        let mut swarm = if *is_pinned {
+            settle([server, phone], &topic)
+        } else {
+            let mut swarm = found(server, &topic);
+            assert!(admit(&mut swarm, phone).is_some());
+            swarm
+        };
+
+        let mobile = internet.network(index + 2, Ipv4);
+        mobile.connect_as_spare(swarm.peer(1));
+        sleep(Duration::from_secs(10));
+        let answer = scope(|scope| {
+            let request = scope.spawn(|| swarm.peer(1).ask(&format!("slow-request {index}")).unwrap());
+            sleep(Duration::from_secs(2));
+            wifi.disconnect();
+            request.join().unwrap()
+        });
+        assert_eq!(answer, "Ok(4)", "pinned: {is_pinned}");
+        row(&format!("a request stays open across a handover (pinned: {is_pinned})"), exchange(&mut swarm, LIMIT))
+    });
+}
