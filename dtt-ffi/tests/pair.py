@@ -71,6 +71,9 @@ def main():
         late.hears(text, lambda line: re.fullmatch(f"[0-9a-f]{{10}}, earlier: {text}", line))
     authors = {line.split(",")[0] for line in late.seen if ", earlier: hello" in line}
     assert len(authors) == 2, late.seen
+    # This one takes several packets.
+    one.say("y" * 3000)
+    two.hears("3,000 bytes", lambda line: line.endswith("y" * 3000))
     one.say("x" * 5000)
     one.hears("not sent", lambda line: line.startswith("not sent: message: 5000 bytes, the limit is 3935"))
     one.say("still here")

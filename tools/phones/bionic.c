@@ -1,5 +1,6 @@
-/* Lets a library for Android on 64-bit ARM run on glibc, by LD_PRELOAD. It has the functions in which Android's libc differs, and
- * refuses what Android 11 refuses an app. The library's other imports go to glibc unchanged.
+/* Lets a library for 64-bit Android run on glibc, by LD_PRELOAD. It has the functions in which Android's libc differs, and
+ * refuses what Android 11 refuses an app. The library's other imports go to glibc unchanged. Each refusal adds a line to the file that
+ * ANDROID_CALLS names.
  *
  * BIONIC gives a function a symbol version that glibc does not know. So only the library, whose imports have no versions, reaches it. */
 #define _GNU_SOURCE
@@ -7,6 +8,7 @@
 #include <fcntl.h>
 #include <linux/rtnetlink.h>
 #include <netdb.h>
+#include <netinet/udp.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -92,27 +94,41 @@ int pthread_atfork(void (*prepare)(void), void (*parent)(void), void (*child)(vo
     return __register_atfork(prepare, parent, child, NULL);
 }
 
-static int denied(void) {
-    errno = EACCES;
+static int refuse(const char *call, int error) {
+    const char *path = getenv("ANDROID_CALLS");
+    int file = path == NULL ? -1 : open(path, O_WRONLY | O_APPEND | O_CLOEXEC);
+    if (file >= 0) {
+        dprintf(file, "%s\n", call);
+        close(file);
+    }
+    errno = error;
     return -1;
 }
 
 BIONIC(int, bind, int socket, const struct sockaddr *address, socklen_t length) {
-    return address->sa_family == AF_NETLINK ? denied() : bind(socket, address, length);
+    return address->sa_family == AF_NETLINK ? refuse("bind", EACCES) : bind(socket, address, length);
 }
 
 BIONIC(ssize_t, sendto, int socket, const void *data, size_t size, int flags, const struct sockaddr *address, socklen_t length) {
     struct sockaddr own = {0};
     getsockname(socket, &own, &(socklen_t){sizeof own});
-    if (own.sa_family == AF_NETLINK && ((const struct nlmsghdr *)data)->nlmsg_type == RTM_GETLINK) return denied();
+    if (own.sa_family == AF_NETLINK && ((const struct nlmsghdr *)data)->nlmsg_type == RTM_GETLINK) return refuse("RTM_GETLINK", EACCES);
     return sendto(socket, data, size, flags, address, length);
 }
 
 BIONIC(ssize_t, send, int socket, const void *data, size_t size, int flags) { return bionic_sendto(socket, data, size, flags, NULL, 0); }
 
+/* The kernels of many phones offer UDP segmentation offload, and then fail each send that uses it. */
+BIONIC(ssize_t, sendmsg, int socket, struct msghdr *message, int flags) {
+    for (struct cmsghdr *control = CMSG_FIRSTHDR(message); control != NULL; control = CMSG_NXTHDR(message, control)) {
+        if (control->cmsg_level == SOL_UDP && control->cmsg_type == UDP_SEGMENT) return refuse("UDP_SEGMENT", EIO);
+    }
+    return sendmsg(socket, message, flags);
+}
+
 /* netwatch runs `ip`, which would read the routes without these refusals. */
-BIONIC(int, execvp, const char *program, char *const arguments[]) { return denied(); }
+BIONIC(int, execvp, const char *program, char *const arguments[]) { return refuse(program, EACCES); }
 
 BIONIC(int, open, const char *path, int flags, mode_t mode) {
-    return strstr(path, "/proc/net/") == path || strstr(path, "/sys/class/net/") == path ? denied() : open(path, flags, mode);
+    return strstr(path, "/proc/net/") == path || strstr(path, "/sys/class/net/") == path ? refuse(path, EACCES) : open(path, flags, mode);
 }

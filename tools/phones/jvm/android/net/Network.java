@@ -1,0 +1,4 @@
+package android.net;
+
+/** The library only passes it back. */
+public final class Network {}
