@@ -386,7 +386,7 @@ def other_builds() -> list[Suite]:
             "lint/short",
             "tools/test/lint short",
             needs=("python/environment",),
-            tools="clang-tidy clippy g++ shellcheck",
+            tools="clang-tidy clippy g++ javac shellcheck",
         ),
         builds("released/earlier/first-bridge", "tools/test/released-python 0.1.9", probe=lacks_history),
         # It replaces the packages that the other swarm runs.
