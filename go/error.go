@@ -11,8 +11,8 @@ type Error struct {
 	// IsWritten says that [Topic.Set] or [Topic.Delete] has written although it has timed out. Only the confirmation of its stores is
 	// missing then.
 	IsWritten bool
-	// IsLogLocked says that a join has failed because another process has the topic's log open. [WithLogLockWait] lets a join wait for
-	// that.
+	// IsLogLocked says that a join has failed because another process has the topic's log open, or [NewNode] because another node
+	// runs on the folder of [WithDir]. [WithLogLockWait] lets both wait for that.
 	IsLogLocked bool
 	// Refusal is the reason of [ErrRefused], as a fixed name such as "removed" or "invitation_expired". Later versions may have more
 	// names. It is empty for every other error.

@@ -129,7 +129,7 @@ func (t *Topic) Post(ctx context.Context, message []byte) (id MessageID, err err
 	return MessageID{author, uint64(session), uint64(number)}, err
 }
 
-// CursorBefore returns the cursor behind which the last messages of the topic's log stand: for [Topic.SubscribeAfter].
+// CursorBefore returns the cursor that precedes the last count messages of the topic's log, for [Topic.SubscribeAfter].
 func (t *Topic) CursorBefore(count uint64) (uint64, error) {
 	var cursor C.uint64_t
 	err := t.do(func(t *C.dtt_topic_t, err why) status {

@@ -22,7 +22,7 @@ func WithBindAddresses(values ...netip.AddrPort) NodeOption {
 
 // WithStateDir sets the option `state_dir`. A directory in which the node caches DHT nodes and each topic's recent
 // neighbors, to reconnect after a restart without a DHT lookup. The files reveal neither topics nor peers. Each node
-// needs its own directory. By default, nothing is saved.
+// needs its own directory. By default it is `state` in `dir`. Without either option, nothing is saved.
 func WithStateDir(value string) NodeOption { return setting{"state_dir", value}.ofNode() }
 
 // WithCaFile sets the option `ca_file`. A PEM file of CA certificates that the node trusts for relays, in addition to
@@ -32,6 +32,11 @@ func WithCaFile(value string) NodeOption { return setting{"ca_file", value}.ofNo
 // WithProxy sets the option `proxy`. The HTTP proxy through which the node reaches relays, as
 // `http://proxy.example:3128`, or `disabled`. By default `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
 func WithProxy(value string) NodeOption { return setting{"proxy", value}.ofNode() }
+
+// WithDir sets the option `dir`. The node's folder, created if missing. It has the node's key and its `state_dir`,
+// unless the program gives those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option
+// turns no log on. By default, the node has no folder. Since 0.1.12.
+func WithDir(value string) NodeOption { return setting{"dir", value}.ofNode() }
 
 // AddressLookups: how a node looks up peer addresses that are not in DHT records.
 type AddressLookups string
@@ -459,8 +464,14 @@ func WithDeliveryBatchSignatures(value bool) TopicOption {
 }
 
 // WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.
-// Without the secret, it reveals neither messages nor authors. By default, the topic has no log.
+// Without the secret, it reveals neither messages nor authors. A relative path lies in the node's `dir`, if the node has
+// one. By default, the topic has no log.
 func WithLogPath(value string) TopicOption { return setting{"log.path", value}.ofTopic() }
+
+// WithLogReader sets the option `log.reader`. The name of a reader whose position the log saves: 1 to 64 ASCII letters,
+// digits, `-`, `_` and `.`. Subscribers then read the log after the cursor of that reader's last `commit`, including
+// this node's own messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+func WithLogReader(value string) TopicOption { return setting{"log.reader", value}.ofTopic() }
 
 // WithLogKeep sets the option `log.keep`. The retention time, counted from when a message was stored. Downtime counts
 // once the node has reached another member. Default: 90d. Limits: 1s to 36500d.
@@ -475,7 +486,7 @@ func WithLogSize(value int64) TopicOption {
 }
 
 // WithLogLockWait sets the option `log.lock_wait`. How long a join waits for another process that has the log open, such
-// as the worker that this one replaces. Default: 0s. Limits: 0s to 1d.
+// as the worker that this one replaces. A node that starts waits as long for its `dir`. Default: 0s. Limits: 0s to 1d.
 func WithLogLockWait(value time.Duration) TopicOption {
 	return setting{"log.lock_wait", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }

@@ -36,6 +36,23 @@ func (t *Topic) StoredBefore(ctx context.Context, cursor, count uint64) ([]Event
 	return page, nil
 }
 
+// Commit saves a cursor in the log, as the position of the reader that [WithLogReader] names.
+//
+// It returns when the position is on disk. Call it with a message's Cursor after handling that message. Each later
+// subscriber begins after the position, also after a crash or a loss of power. A commit covers all earlier messages, so a
+// fast reader can commit once for many.
+//
+// A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. So do not commit a message to the
+// neighbors, whose Cursor is 0. While the node is suspended, the call waits.
+//
+// The error is [ErrInvalidArgument] if the topic has no reader or the cursor is not one of this log, [ErrSystem] if the log
+// cannot be written, and [ErrClosed] if the topic is closed.
+func (t *Topic) Commit(ctx context.Context, cursor uint64) error {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		return C.dtt_topic_commit(t, C.uint64_t(cursor), err)
+	})
+}
+
 // Flush waits until all that is in the topic's log survives a loss of power. The error is [ErrSystem] if the disk does not take it.
 func (t *Topic) Flush(ctx context.Context) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_flush(t, err) })

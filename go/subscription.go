@@ -119,8 +119,10 @@ func (q *loopQueue) change(change func()) {
 // The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
 // further one begins with the present state and neighbors. This node's own broadcasts do not come back.
 //
-// A subscriber that falls behind by more than [WithEventCapacity] events loses the oldest ones, and gets [Lagged]. To
-// resume after a restart, use [Topic.SubscribeAfter].
+// A subscriber that falls behind by more than [WithEventCapacity] events loses the oldest ones, and gets [Lagged].
+//
+// With [WithLogReader], each subscriber is instead like one of [Topic.SubscribeAfter], and begins after the cursor of the
+// last [Topic.Commit]. That is how a program resumes after a restart.
 //
 // Errors:
 //   - [ErrSystem]: no file descriptor is left.

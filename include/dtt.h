@@ -872,7 +872,10 @@ dtt_status_t dtt_topic_broadcast(dtt_topic_t *topic, const uint8_t *data, size_t
 // further one begins with the present state and neighbors. This node's own broadcasts do not come back.
 //
 // A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
-// DTT_EVENT_LAGGED. To resume after a restart, use dtt_topic_subscribe_after.
+// DTT_EVENT_LAGGED.
+//
+// With the option `log.reader`, each subscriber is instead like one of dtt_topic_subscribe_after, and begins after the
+// cursor of the last dtt_topic_commit. That is how a program resumes after a restart.
 //
 // Any thread. Returns DTT_OK, or:
 // - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
@@ -1113,8 +1116,9 @@ const char *dtt_error_message(const dtt_error_t *error);
 // then, and the node goes on spreading the write. False for every other error, and for NULL. Any thread.
 bool dtt_error_is_written(const dtt_error_t *error);
 
-// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
-// join wait for that. False for every other error, and for NULL. Any thread.
+// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open, or dtt_node_spawn because
+// another node runs on the `dir`. The option `log.lock_wait` lets both wait for that.
+// False for every other error, and for NULL. Any thread.
 bool dtt_error_is_log_locked(const dtt_error_t *error);
 
 // Why a call has returned DTT_REFUSED, as a fixed name such as "removed" or "invitation_expired". Later versions may have more names. It
@@ -1344,8 +1348,8 @@ dtt_status_t dtt_topic_holders(dtt_topic_t *topic,
 // comes while it is alone. Messages that the log has trimmed unread are reported as DTT_EVENT_MISSED or
 // DTT_EVENT_LAGGED. A cursor that the log does not know gives DTT_EVENT_LAGGED, and then the whole log.
 //
-// Save the cursor after handling each message. A program that ends in between gets that message again. To stop at the
-// end of the log, use dtt_topic_stored_after.
+// Save the cursor after handling each message. A program that ends in between gets that message again. To have the log
+// save it, use dtt_topic_commit. To stop at the end of the log, use dtt_topic_stored_after.
 //
 // Any thread. Returns DTT_OK, or:
 // - DTT_INVALID_ARGUMENT: the topic has no log (`log.path`).
@@ -1372,6 +1376,22 @@ dtt_status_t dtt_topic_stored_before(dtt_topic_t *topic,
                                      dtt_events_t **out,
                                      dtt_error_t **error);
 
+// Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+//
+// It returns when the position is on disk. Call it with a message's dtt_event_cursor after handling that message. Each
+// later queue of dtt_topic_subscribe begins after the position, also after a crash or a loss of power. A commit covers
+// all earlier messages, so a fast reader can commit once for many.
+//
+// A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. So do not commit an event that
+// has the cursor 0, such as a message to the neighbors. While the node is suspended, the call waits.
+//
+// Any thread, also inside a callback. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the topic has no `log.reader`, or the cursor is not one of this log.
+// - DTT_SYSTEM: the log cannot be written, as on a full disk.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_commit(dtt_topic_t *topic, uint64_t cursor, dtt_error_t **error);
+
 // Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,
 // DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_flush(dtt_topic_t *topic,
@@ -1390,7 +1410,7 @@ dtt_status_t dtt_topic_backup(dtt_topic_t *topic,
 dtt_status_t dtt_topic_delete_log(dtt_topic_t *topic,
                                   dtt_error_t **error);
 
-// Writes the cursor behind which the last `count` messages of the topic's log stand: for dtt_topic_subscribe_after. Any thread. DTT_OK,
+// Writes the cursor that precedes the last `count` messages of the topic's log, for dtt_topic_subscribe_after. Any thread. DTT_OK,
 // DTT_INVALID_ARGUMENT if the topic has no log, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_cursor_before(const dtt_topic_t *topic,
                                      uint64_t count,

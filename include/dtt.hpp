@@ -118,7 +118,7 @@ public:
     const char *name() const noexcept { return dtt_status_name(status_); }
     // Whether topic::set or topic::erase has written although it has timed out: see dtt_error_is_written.
     bool is_written() const noexcept { return is_written_; }
-    // Whether a join has failed because another process has the topic's log open: see dtt_error_is_log_locked.
+    // Whether another process has the topic's log open, or another node runs on the `dir`: see dtt_error_is_log_locked.
     bool is_log_locked() const noexcept { return is_log_locked_; }
     // Why the call was refused, or an empty text: see dtt_error_refusal.
     std::string_view refusal() const noexcept { return refusal_.what(); }
@@ -635,8 +635,8 @@ public:
     // Port 0 takes a free port. By default it binds all interfaces.
     config &bind_addresses(const std::vector<std::string> &value) { return set("bind_addresses", detail::list("bind_addresses", value)); }
     // A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-    // without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
-    // default, nothing is saved.
+    // without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
+    // it is `state` in `dir`. Without either option, nothing is saved.
     config &state_dir(const std::string &value) { return set("state_dir", value); }
     // A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
     // file in `SSL_CERT_FILE`, if that is set.
@@ -644,6 +644,10 @@ public:
     // The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
     // default `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
     config &proxy(const std::string &value) { return set("proxy", value); }
+    // The node's folder, created if missing. It has the node's key and its `state_dir`, unless the program gives
+    // those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
+    // By default, the node has no folder. Since 0.1.12.
+    config &dir(const std::string &value) { return set("dir", value); }
     // How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
     // all (`disabled`). These services also publish this node's addresses. One of default, disabled.
     config &address_lookups(const std::string &value) { return set("address_lookups", value); }
@@ -812,16 +816,21 @@ public:
     // It adds no delay. An author with a log signs each message anyway. Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-    // neither messages nor authors. By default, the topic has no log.
+    // neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
+    // topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }
+    // The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
+    // Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
+    // messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+    config &log_reader(const std::string &value) { return set("log.reader", value); }
     // The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     // member. Default: 90d. Limits: 1s to 36500d.
     config &log_keep(duration value) { return set("log.keep", detail::time(value)); }
     // The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     // authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
-    // How long a join waits for another process that has the log open, such as the worker that this one replaces.
-    // Default: 0s.
+    // How long a join waits for another process that has the log open, such as the worker that this one replaces. A
+    // node that starts waits as long for its `dir`. Default: 0s.
     config &log_lock_wait(duration value) { return set("log.lock_wait", detail::time(value)); }
     // Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
     // own readings without downloading the topic's history. It needs `delivery.publish_only`, and has no effect
@@ -1257,6 +1266,13 @@ public:
     events stored_before_queue(std::uint64_t cursor = DTT_LAST_PAGE, std::uint64_t count = 100) const {
         return events(detail::make<dtt_events_t>(dtt_topic_stored_before, handle_.get(), cursor, count));
     }
+    // Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+    //
+    // It returns when the position is on disk. Call it with a message's cursor after handling that message, unless that
+    // cursor is 0. Each later `subscribe` begins after the position, also after a crash or a loss of power.
+    //
+    // It throws for the statuses of dtt_topic_commit, such as DTT_CLOSED in a callback that runs while its topic closes.
+    void commit(std::uint64_t cursor) const { detail::call(dtt_topic_commit, handle_.get(), cursor); }
     // Waits until all that is in the topic's log survives a loss of power.
     void flush() const { detail::call(dtt_topic_flush, handle_.get()); }
     // Writes a consistent copy of the log's file while the topic runs: see dtt_topic_backup.
@@ -1266,7 +1282,7 @@ public:
     }
     // Closes the topic, and deletes its messages and its values from the log's file: see dtt_topic_delete_log.
     void delete_log() { detail::call(dtt_topic_delete_log, handle_.get()); }
-    // The cursor behind which the last messages of the topic's log stand.
+    // The cursor that precedes the last `count` messages of the topic's log.
     std::uint64_t cursor_before(std::uint64_t count) const {
         std::uint64_t cursor = 0;
         detail::call(dtt_topic_cursor_before, handle_.get(), count, &cursor);

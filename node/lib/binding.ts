@@ -159,13 +159,15 @@ export declare class Topic {
   storedAfter(cursor: string): Queue
   /** A queue of the log's last entries before a place, or before its end. */
   storedBefore(cursor: string | undefined | null, count: number): Queue
+  /** Saves the position of the topic's reader. */
+  commit(cursor?: string | undefined | null): Call<undefined>
   /** Waits until all that is in the topic's log survives a loss of power. */
   flush(): Call<undefined>
   /** Writes a consistent copy of the log's file. */
   backup(path: string): Call<undefined>
   /** Deletes the topic's messages and values from its log, and closes the topic. */
   deleteLog(): Call<undefined>
-  /** The cursor behind which the last messages of the topic's log stand. */
+  /** The cursor that precedes the last `count` messages of the topic's log. */
   cursorBefore(count: number): string
   /** Sends a message to the whole swarm. The result is its id. On a topic of version 1 it has none. */
   broadcast(content: Given): Call<Maybe<MessageId>>

@@ -15,7 +15,10 @@ export class DttError extends Error {
   readonly code: ErrorCode;
   /** Whether `set` or `delete` has written although the code is `DTT_TIMEOUT`. Only the confirmation of its `stores` is missing then. */
   readonly written: boolean;
-  /** Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that. */
+  /**
+   * Whether a join has failed because another process has the topic's log open, or a start because another node runs on the `dir`.
+   * The option `log.lock_wait` lets both wait for that.
+   */
   readonly logLocked: boolean;
   /** Why the call was refused, as a fixed name such as `removed` or `invitation_expired`. Later versions may have more names. */
   readonly refusal: string | undefined;

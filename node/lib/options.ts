@@ -199,7 +199,8 @@ export interface DeliveryOptions {
 export interface LogOptions {
   /**
    * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals neither
-   * messages nor authors. By default, the topic has no log.
+   * messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the topic has no
+   * log.
    */
   path?: string | URL;
   /**
@@ -213,8 +214,8 @@ export interface LogOptions {
    */
   size?: Size;
   /**
-   * How long a join waits for another process that has the log open, such as the worker that this one replaces.
-   * Default: 0s. Limits: 0s to 1d.
+   * How long a join waits for another process that has the log open, such as the worker that this one replaces. A node
+   * that starts waits as long for its `dir`. Default: 0s. Limits: 0s to 1d.
    */
   lockWait?: Duration;
   /**
@@ -223,6 +224,12 @@ export interface LogOptions {
    * Default: false.
    */
   outbox?: boolean;
+  /**
+   * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`. Subscribers
+   * then read the log after the cursor of that reader's last `commit`, including this node's own messages. It needs a
+   * log. By default, there is no reader. Limits: 1 to 64.
+   */
+  reader?: string;
 }
 
 /** Timeouts of a topic's calls. */
@@ -313,8 +320,8 @@ export interface NodeOptions extends TopicOptions {
   bindAddresses?: readonly string[];
   /**
    * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-   * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default,
-   * nothing is saved.
+   * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default it
+   * is `state` in `dir`. Without either option, nothing is saved.
    */
   stateDir?: string | URL;
   /**
@@ -327,6 +334,12 @@ export interface NodeOptions extends TopicOptions {
    * `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
    */
   proxy?: string;
+  /**
+   * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives those,
+   * and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on. By default,
+   * the node has no folder.
+   */
+  dir?: string | URL;
   /**
    * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at all
    * (`disabled`). These services also publish this node's addresses.

@@ -12,7 +12,7 @@ const camel = (name: string): string => name.replace(/_(.)/g, (_, letter: string
 const switches = new Set(['publisher', 'bubble_merge', 'message_overlap_merge']);
 
 /** The options that name a file or a folder. */
-const paths = new Set(['ca_file', 'log.path', 'state_dir']);
+const paths = new Set(['ca_file', 'dir', 'log.path', 'state_dir']);
 
 /** The kind of a value, in whichever realm it was made: `Object`, `URL`, `Map`. */
 const kind = (value: unknown): string => Object.prototype.toString.call(value).slice('[object '.length, -1);

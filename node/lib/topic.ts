@@ -203,6 +203,9 @@ export class Topic implements AsyncIterable<Event> {
    * further one begins with the present state and neighbors. This node's own broadcasts do not come back. A subscriber
    * that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`.
    *
+   * With the option `log.reader`, the subscriber begins as if `after` were the cursor of the last `commit`. That is how
+   * a program resumes after a restart.
+   *
    * With `after`, the subscriber reads the topic's log instead, and then follows new messages. Pass the `cursor` of the
    * last message that the program has handled, or `null` for the whole log. Save the cursor after handling each
    * message. A program that ends in between gets that message again. To stop at the end of the log, use `storedAfter`.
@@ -253,6 +256,25 @@ export class Topic implements AsyncIterable<Event> {
     }
   }
 
+  /**
+   * Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+   *
+   * It resolves when the position is on disk. Call it with a message's `cursor` after handling that message. Each later
+   * subscriber begins after the position, also after a crash or a loss of power. A commit covers all earlier messages,
+   * so a fast reader can commit once for many.
+   *
+   * A lower cursor rewinds later subscribers, and `'0'` rewinds them to the start of the log. `undefined` saves nothing:
+   * a message to the neighbors has no cursor. While the node is suspended, the call waits.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
+   * - `DTT_SYSTEM`: the log cannot be written, as on a full disk.
+   * - `DTT_CLOSED`: the topic is closed.
+   */
+  commit(cursor: string | undefined, options?: Waiting): Promise<void> {
+    return call(() => this.#native.commit(cursor), options?.signal);
+  }
+
   /** Waits until all that is in the topic's log survives a loss of power. That includes broadcasts that were called before it. */
   flush(options?: Waiting): Promise<void> {
     return call(() => this.#native.flush(), options?.signal);
@@ -271,7 +293,7 @@ export class Topic implements AsyncIterable<Event> {
     return call(() => this.#native.deleteLog());
   }
 
-  /** The cursor behind which the last `count` messages of the topic's log stand: for `after` of `events`. */
+  /** The cursor that precedes the last `count` messages of the topic's log, for `after` of `events`. */
   cursorBefore(count: number): string {
     return checked(() => this.#native.cursorBefore(count));
   }

@@ -194,6 +194,14 @@ impl Topic {
         Queue::of_log(self.0.get()?, |topic| topic.stored_before(cursor, count))
     }
 
+    /// Saves the position of the topic's reader.
+    #[napi]
+    pub fn commit(&self, cursor: Option<String>) -> Result<Call<()>> {
+        let cursor = cursor.map(|cursor| parse_cursor("cursor", &cursor)).transpose()?;
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.commit(cursor).await })
+    }
+
     /// Waits until all that is in the topic's log survives a loss of power.
     #[napi]
     pub fn flush(&self) -> Result<Call<()>> {
@@ -214,7 +222,7 @@ impl Topic {
         Call::begin(closing::delete_log(self.0.get()?.clone()))
     }
 
-    /// The cursor behind which the last messages of the topic's log stand.
+    /// The cursor that precedes the last `count` messages of the topic's log.
     #[napi]
     pub fn cursor_before(&self, count: f64) -> Result<String> {
         Ok(self.0.get()?.cursor_before(whole("count", count)?)?.to_string())

@@ -47,7 +47,8 @@ class JoinStorageError(StorageError, InvalidArgumentError):
 
 
 class LogLockedError(InvalidArgumentError):
-    """Another process has the topic's log open. The option ``log.lock_wait`` lets a join wait for that."""
+    """Another process has the topic's log open, or another node runs on the ``dir``. The option ``log.lock_wait`` lets
+    a join or a start wait for that."""
 
 
 class DhtError(DttError):

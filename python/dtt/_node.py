@@ -16,7 +16,7 @@ from dtt import _dtt, _logging, _requests, _stats, _wait
 from dtt._access import ticket_of
 from dtt._address import NodeAddr, PeerPath
 from dtt._blocks import Blocks
-from dtt._checks import Bytes, Duration, seconds
+from dtt._checks import Bytes, Duration, path_of, seconds
 from dtt._config import node_config
 from dtt._dtt import NodeId, SecretKey, Ticket, TopicId
 from dtt._errors import ClosedError, DttError
@@ -52,7 +52,7 @@ class BaseNode:
         "_call",
         "_config",
         "_ending",
-        "_key",
+        "_id",
         "_key_lasts",
         "_lock",
         "_native",
@@ -71,15 +71,20 @@ class BaseNode:
         #: Kept, since a call is cancelled when it is forgotten.
         self._ending: _dtt.Call[None] | None = None
         config = node_config(config, options)
-        key = config.secret_key
-        self._key_lasts = isinstance(key, SecretKey)
-        self._key = key if isinstance(key, SecretKey) else SecretKey.generate()
-        self._config = node_config(config, {"secret_key": self._key})
+        self._key_lasts = config.secret_key is not None or config.dir is not None
+        self._config = config if self._key_lasts else node_config(config, {"secret_key": SecretKey.generate()})
+        key = self._config.secret_key
+        #: None until the key in the folder has been read.
+        self._id = key.id if isinstance(key, SecretKey) else None
 
     @property
     def id(self) -> NodeId:
-        """The node's id: its public key."""
-        return self._key.id
+        """The node's id: its public key. Before a node with ``dir`` has started, this reads or creates the folder's
+        key. That also works while another process runs on the folder."""
+        if self._id is None:
+            assert self._config.dir is not None
+            self._id = _dtt.id_of_folder(path_of("dir", self._config.dir))
+        return self._id
 
     @property
     def config(self) -> NodeConfig:
@@ -130,6 +135,7 @@ class BaseNode:
             if self._call is call:
                 self._call = None
                 self._native = call.result()
+                self._id = self._native.id()
                 if self._was_closed:
                     self._ending = self._native.close()
 
@@ -163,7 +169,8 @@ class BaseNode:
             stands = "forked"
         else:
             stands = "closed" if self.closed else "new" if self._native is None else "open"
-        return f"<dtt.{type(self).__name__} {self.id.short()} {stands}>"
+        name = f"in {self._config.dir}" if self._id is None else self._id.short()
+        return f"<dtt.{type(self).__name__} {name} {stands}>"
 
     def __del__(self, _is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
         # By then the exit has closed every node, and Python may have cleared this module's names.
@@ -180,12 +187,12 @@ class BaseNode:
         if has_subscription:
             # Python hides a ResourceWarning by default, and this program still waits for its callback.
             warnings.warn(
-                f"node {self._key.id.short()} was garbage collected, which ends its subscriptions; keep the node or its topic",
+                f"node {self.id.short()} was garbage collected, which ends its subscriptions; keep the node or its topic",
                 RuntimeWarning,
                 stacklevel=2,
             )
         warnings.warn(
-            f"unclosed node {self._key.id.short()}: the program has forgotten it, so it is closed; use `with`, or close()",
+            f"unclosed node {self.id.short()}: the program has forgotten it, so it is closed; use `with`, or close()",
             ResourceWarning,
             source=self,
             stacklevel=2,
@@ -208,7 +215,8 @@ class Node(BaseNode):
     async def start(self) -> Node:
         """Binds the sockets and starts the node. The DHT client opens in the background. Starting twice is fine.
 
-        Raises BindError, or ClosedError if it has been closed.
+        Raises BindError, or ClosedError if it has been closed. With ``dir``, it raises InvalidArgumentError if the
+        folder's key is damaged, and LogLockedError if another node still runs on the folder after ``log.lock_wait``.
         """
         _wait.loop()
         while (call := self._begin()) is not None:
@@ -276,13 +284,14 @@ class Node(BaseNode):
         return Joining(join)
 
     def create_topic(self, **options: Unpack[JoinOptions]) -> Joining:
-        """Creates a managed topic that this node owns. It needs a ``secret_key`` and a ``log``. Later runs join by the
-        topic's ticket."""
+        """Creates a managed topic that this node owns. It needs a ``log``, and a ``dir`` or a ``secret_key``. Later
+        runs join by the topic's ticket."""
         return self.join(Ticket.managed(self.id), **options)
 
     def accept(self, invitation: Ticket | str, **options: Unpack[JoinOptions]) -> Joining:
-        """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``secret_key``, and a ``log``
-        or a ``state_dir``. Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away.
+        """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``dir``, or else a
+        ``secret_key`` with a ``log`` or a ``state_dir``.
+        Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away.
 
         A node that is on the list uses an invitation only if that raises its role. It waits up to 5 s for the owner,
         and then joins in any case, with a warning if the owner is away or refuses the invitation.

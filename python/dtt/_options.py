@@ -180,7 +180,8 @@ class LogConfig(Options, prefix="log."):
 
     path: str | PathLike[str] | None = None
     """The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-    neither messages nor authors. By default, the topic has no log."""
+    neither messages nor authors. A relative path lies in the node's ``dir``, if the node has one. By default, the
+    topic has no log."""
     keep: Duration = 7776000.0
     """The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     member. Limits: 1s to 36500d."""
@@ -188,11 +189,16 @@ class LogConfig(Options, prefix="log."):
     """The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     authors with few messages. Limits: 1B to 4095MiB."""
     lock_wait: Duration = 0.0
-    """How long a join waits for another process that has the log open, such as the worker that this one replaces."""
+    """How long a join waits for another process that has the log open, such as the worker that this one replaces. A
+    node that starts waits as long for its ``dir``."""
     outbox: bool = False
     """Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
     own readings without downloading the topic's history. It needs ``delivery.publish_only``, and has no effect
     without a log. Since 0.1.8."""
+    reader: str | None = None
+    """The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, ``-``, ``_`` and ``.``.
+    Subscribers then read the log after the cursor of that reader's last ``commit``, including this node's own
+    messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12."""
 
 
 @dataclass(frozen=True)
@@ -275,7 +281,8 @@ class NodeConfig(NodeBase):
     """The options of a node."""
 
     secret_key: SecretKey | bytes | None = None
-    """The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes; None for a new one."""
+    """The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes. None stands for the one in
+    ``dir``, or else for a new one."""
     relays: Relays = "default"
     """Which relay servers the node uses where it finds no direct path: iroh's public ones (``default``), none
     (``disabled``), or a list of URLs."""
@@ -284,8 +291,8 @@ class NodeConfig(NodeBase):
     Port 0 takes a free port. By default it binds all interfaces."""
     state_dir: str | PathLike[str] | None = None
     """A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-    without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
-    default, nothing is saved."""
+    without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
+    it is ``state`` in ``dir``. Without either option, nothing is saved."""
     address_lookups: AddressLookups = "default"
     """How peer addresses are looked up beyond those in DHT records: by iroh's public services (``default``), or not
     at all (``disabled``). These services also publish this node's addresses."""
@@ -326,6 +333,10 @@ class NodeConfig(NodeBase):
     """Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
     punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
     Since 0.1.11."""
+    dir: str | PathLike[str] | None = None
+    """The node's folder, created if missing. It has the node's key and its ``state_dir``, unless the program gives
+    those, and a relative ``log.path`` lies in it. One node at a time runs on a folder. The option turns no log
+    on. By default, the node has no folder. Since 0.1.12."""
 
 
 class NodeOptions(TypedDict, total=False):
@@ -347,4 +358,5 @@ class NodeOptions(TypedDict, total=False):
     light: bool
     neighbors: int
     pin_paths: bool
+    dir: str | PathLike[str] | None
     topics: TopicConfig

@@ -158,6 +158,9 @@ class BaseTopic:
         subscriber that falls behind by more than ``event_capacity`` events loses the oldest ones, and gets
         :class:`Lagged`.
 
+        With the option ``log.reader``, the subscriber begins as if ``after`` were the cursor of the last
+        :meth:`Topic.commit`. That is how a program resumes after a restart.
+
         With ``after``, the subscriber reads the topic's log instead, and then follows new messages. Pass the
         :attr:`Received.cursor` of the last message that the program has handled, or None for the whole log. Save the
         cursor after handling each message. A program that ends in between gets that message again. To stop at the end
@@ -276,7 +279,7 @@ class BaseTopic:
         return self._track(Watch(self._native.watch(filter), timeout, (self._node, self._rotation)))
 
     def cursor_before(self, count: int) -> int:
-        """The cursor behind which the last ``count`` messages of the topic's log stand: for ``after`` of :meth:`events`.
+        """The cursor that precedes the last ``count`` messages of the topic's log, for ``after`` of :meth:`events`.
         Raises InvalidArgumentError if the topic has no log."""
         return self._native.cursor_before(count)
 
@@ -721,6 +724,42 @@ class Topic(BaseTopic):
         with Events(self._native.stored_before(cursor, count)) as page:
             return [entry async for entry in page if isinstance(entry, Received | Missed | Lagged)]
 
+    async def commit(self, cursor: int | None) -> None:
+        """Saves a cursor in the log, as the position of the reader that the option ``log.reader`` names.
+
+        It returns when the position is on disk. Call it with :attr:`Received.cursor` after handling that message. Each
+        later subscriber begins after the position, also after a crash or a loss of power. A commit covers all earlier
+        messages, so a fast reader can commit once for many.
+
+        A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. None saves nothing: a
+        message to the neighbors has no cursor. While the node is suspended, the call waits.
+
+        Raises:
+
+        - InvalidArgumentError: the topic has no ``log.reader``, or the cursor is not one of this log.
+        - StorageError: the log cannot be written, as on a full disk.
+        - ClosedError: the topic is closed.
+
+        Example, in which each run handles one message:
+
+        .. code-block:: python
+
+            async with ada.join("home", secret="our secret", log="ada.log") as topic:
+                await topic.broadcast("door open")
+                await topic.broadcast("door closed")
+
+            handled = []
+            for run in range(2):
+                async with ada.join("home", secret="our secret", log="ada.log", options="log.reader=printer") as topic:
+                    async for event in topic:
+                        if isinstance(event, dtt.Received):
+                            handled.append(event.content.decode())
+                            await topic.commit(event.cursor)
+                            break
+            print(handled)  # prints: ['door open', 'door closed']
+        """
+        await _wait.result(self._native.commit(checked_cursor(cursor)))
+
     async def flush(self) -> None:
         """Waits until all that is in the topic's log survives a loss of power. Raises StorageError if the disk does not
         take it, and InvalidArgumentError if the topic has no log."""
@@ -802,6 +841,17 @@ def parts(message: MessageId | Received) -> tuple[NodeId, int, int]:
     if author is None or session is None or number is None:
         raise InvalidArgumentError("message: it has no id, since its topic has protocol version 1")
     return author, session, number
+
+
+def checked_cursor(cursor: object) -> int | None:
+    """The argument of ``commit``. A log of an earlier release has cursors of up to 64 bits."""
+    if cursor is None:
+        return None
+    if isinstance(cursor, bool) or not isinstance(cursor, int):
+        raise TypeError(f"cursor: int is needed, not {type(cursor).__name__}")
+    if not 0 <= cursor < 2**64:
+        raise InvalidArgumentError(f"cursor: {cursor} is given, which is no cursor of this log")
+    return cursor
 
 
 def write_limits(stores: int | None, timeout: Duration) -> tuple[int | None, float]:

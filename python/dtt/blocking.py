@@ -30,7 +30,7 @@ from dtt._members import Member, id_of
 from dtt._node import BaseNode, SyncReport
 from dtt._requests import MemberResponse
 from dtt._stats import DhtHealth, NodeStats
-from dtt._topic import BaseTopic, MessageId, _Node, message_id, parts, read_limit, write_limits
+from dtt._topic import BaseTopic, MessageId, _Node, checked_cursor, message_id, parts, read_limit, write_limits
 from dtt._values import Value
 
 if TYPE_CHECKING:
@@ -301,6 +301,10 @@ class Topic(BaseTopic):
         with Events(self._native.stored_before(cursor, count)) as page:
             return [entry for entry in page if isinstance(entry, Received | Missed | Lagged)]
 
+    def commit(self, cursor: int | None) -> None:
+        """Saves the position of the topic's ``log.reader``, and waits until it is on disk: see :meth:`dtt.Topic.commit`."""
+        _wait.block(self._native.commit(checked_cursor(cursor)))
+
     def flush(self) -> None:
         """Waits until all that is in the topic's log survives a loss of power: see :meth:`dtt.Topic.flush`."""
         _wait.block(self._native.flush())
@@ -435,13 +439,14 @@ class Node(BaseNode):
         return Topic._join(self, arguments)
 
     def create_topic(self, **options: Unpack[JoinOptions]) -> Topic:
-        """Creates a managed topic that this node owns. It needs a ``secret_key`` and a ``log``. Later runs join by the
-        topic's ticket."""
+        """Creates a managed topic that this node owns. It needs a ``log``, and a ``dir`` or a ``secret_key``. Later
+        runs join by the topic's ticket."""
         return self.join(Ticket.managed(self.id), **options)
 
     def accept(self, invitation: Ticket | str, **options: Unpack[JoinOptions]) -> Topic:
-        """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``secret_key``, and a ``log``
-        or a ``state_dir``. Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away."""
+        """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``dir``, or else a
+        ``secret_key`` with a ``log`` or a ``state_dir``.
+        Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away."""
         return self.join(ticket_of(invitation), **options)
 
     def stats(self) -> NodeStats:

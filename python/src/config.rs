@@ -38,8 +38,8 @@ fn set(options: &mut Options, row: &Row, value: &Bound<'_, PyAny>) -> PyResult<(
         }
         Kind::Count | Kind::Size | Kind::Port => return Err(wrong("int")),
         Kind::Time => time(row, value)?,
-        Kind::Address | Kind::Hosts | Kind::Path | Kind::Proxy if value.is_none() => "default".to_owned(),
-        Kind::Address | Kind::Choice | Kind::Proxy => {
+        Kind::Address | Kind::Hosts | Kind::Name | Kind::Path | Kind::Proxy if value.is_none() => "default".to_owned(),
+        Kind::Address | Kind::Choice | Kind::Name | Kind::Proxy => {
             value.cast::<PyString>().map_err(|_| wrong("str"))?.to_cow()?.into_owned()
         }
         Kind::Path => path(row, value)?,
@@ -109,7 +109,7 @@ fn value<'py>(py: Python<'py>, row: &Row, text: &str) -> PyResult<Bound<'py, PyA
     let is_default = text == "default";
     match row.kind {
         Kind::Flag => (text == "true").into_bound_py_any(py),
-        Kind::Port | Kind::Address | Kind::Hosts | Kind::Path | Kind::Proxy if is_default => {
+        Kind::Port | Kind::Address | Kind::Hosts | Kind::Name | Kind::Path | Kind::Proxy if is_default => {
             Ok(py.None().into_bound(py))
         }
         Kind::Count | Kind::Size | Kind::Port => options::parse_size(text).into_bound_py_any(py),

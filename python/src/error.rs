@@ -58,7 +58,7 @@ impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         let kind = match error {
             _ if error.is_log_locked() => FaultKind::LOG_LOCKED,
-            Error::InvalidArgument { argument: "log.path", .. } => FaultKind::LOG_PATH,
+            Error::InvalidArgument { argument: "log.path" | "dir", .. } => FaultKind::LOG_PATH,
             _ if error.is_written() => FaultKind::UNCONFIRMED,
             _ => FaultKind::of(error.kind()),
         };

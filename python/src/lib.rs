@@ -61,7 +61,7 @@ mod _dtt {
     #[pymodule_export]
     use super::mailbox::{stop_wakes, take_wakes};
     #[pymodule_export]
-    use super::node::{Node, check_node_config, close_all_nodes, start_node};
+    use super::node::{Node, check_node_config, close_all_nodes, id_of_folder, parse_key_file, start_node};
     #[pymodule_export]
     use super::peek::peek;
     #[pymodule_export]

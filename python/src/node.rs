@@ -11,7 +11,7 @@ use crate::{
     call::{Call, nothing},
     config::{given_limits, node_config, optional, seconds, topic_config},
     error::Fault,
-    ids::NodeId,
+    ids::{NodeId, SecretKey},
     join_target,
     rotation::Rotation,
     runtime::{self, Engine},
@@ -38,8 +38,24 @@ pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool) -> Py
     Ok(Call::begin(spawn, |py, node| Ok(Py::new(py, Node(Engine::new(node)))?.into_any()))?)
 }
 
+/// The id of the node that runs on a folder. Creates the folder and its key if they are missing.
+#[pyfunction]
+pub(crate) fn id_of_folder(dir: PathBuf) -> Result<NodeId, Fault> {
+    Ok(NodeId(dtt_core::key_in_folder(&dir)?.public()))
+}
+
+/// The key in the content of a key's file.
+#[pyfunction]
+pub(crate) fn parse_key_file(content: &[u8]) -> PyResult<SecretKey> {
+    dtt_core::parse_key_file(content).map(SecretKey).map_err(pyo3::exceptions::PyValueError::new_err)
+}
+
 #[pymethods]
 impl Node {
+    fn id(&self) -> Result<NodeId, Fault> {
+        Ok(NodeId(self.0.get()?.id()))
+    }
+
     /// The addresses at which the node can be reached, as far as it knows them now: relay URLs and socket addresses.
     fn address(&self) -> Result<(Vec<String>, Vec<String>), Fault> {
         let address = self.0.get()?.addr();

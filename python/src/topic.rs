@@ -169,6 +169,13 @@ impl Topic {
         Queue::of_log(self.0.get()?, |topic| topic.stored_before(cursor.unwrap_or(u64::MAX), count))
     }
 
+    /// Saves the position of the topic's reader.
+    #[pyo3(signature = (cursor))]
+    fn commit(&self, cursor: Option<u64>) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.commit(cursor).await }, nothing)
+    }
+
     /// Waits until all that is in the topic's log survives a loss of power.
     fn flush(&self) -> Result<Call, Fault> {
         let topic = self.0.get()?.clone();
@@ -245,12 +252,12 @@ impl Topic {
         Call::begin(closing::delete_log(self.0.get()?.clone()), nothing)
     }
 
-    /// The cursor behind which the last messages of the topic's log stand.
+    /// The cursor that precedes the last `count` messages of the topic's log.
     fn cursor_before(&self, count: u64) -> Result<u64, Fault> {
         Ok(self.0.get()?.cursor_before(count)?)
     }
 
-    /// The cursor behind which everything stands that has arrived since the join.
+    /// The cursor that precedes everything that has arrived since the join.
     fn cursor_at_join(&self) -> Result<u64, Fault> {
         Ok(self.0.get()?.cursor_at_join()?)
     }

@@ -409,6 +409,8 @@ def _options() -> Iterator[tuple[str, Any, str]]:
             value, text = ["settings/7", "all/#"], "settings/7,all/#"
         if key == "proxy":
             value = text = "http://proxy.example:3128"
+        if key == "log.reader":
+            value = text = "printer"
         if str(field.type) == "bool":
             value, text = (not field.default, str(not field.default).lower())
         assert value is not None, (key, field.type)

@@ -139,8 +139,8 @@ class World:
         name = next(_names)
         text = ",".join([PATIENT, f"delivery.max_payload={MAX_PAYLOAD}", *options])
         words = ("node", name, text) if key is None else ("keyed", name, text, key)
-        for option in ("log.path", "state_dir"):
-            if self.is_page and option in text:
+        for option in ("dir", "log.path", "state_dir"):
+            if self.is_page and f",{option}=" in text:
                 await self.driver.begin(*words).fails(Code.INVALID_ARGUMENT, option)
                 raise Refused(option)
         self._nodes.append(Node(name, await self.driver.do(*words)))
@@ -1070,6 +1070,70 @@ async def deleting_a_log_deletes_its_messages_and_values(world: World) -> None:
     topic = await world.join(node, ticket)
     assert await items("page", topic.name, "", 3) == await items("get", topic.name, b"key") == []
     await world.driver.begin("flush", (await world.alone()).name).fails(Code.INVALID_ARGUMENT, "log.path")
+
+
+@scenario
+async def a_folder_keeps_the_id_and_has_one_node_at_a_time(world: World) -> None:
+    do, begin, folder = world.driver.do, world.driver.begin, world.folder / "new" / "data"
+    options = (f"dir={folder}", "log.path=messages")
+    first = await world.node(*options)
+    await world.join(first, await do("create"))
+    assert len((folder / "key").read_bytes()) == 32
+    assert (folder / "messages").is_file() and (folder / "state").is_dir()
+    for _ in range(TIMES):
+        await begin("node", "", f"dir={folder}").fails(Code.INVALID_ARGUMENT, "dir: ", is_log_locked=True)
+    await begin("keyed", "", f"dir={folder}", b"").fails(Code.INVALID_ARGUMENT, "dir: ", is_log_locked=True)
+
+    await do("mode", first.name, "suspend")
+    extension = await world.node(*options)
+    await do("stop", extension.name)
+    await do("stop", first.name)
+    explicit = await world.node(*options, key=b"")
+    await do("stop", explicit.name)
+    assert first.id == extension.id != explicit.id
+
+    (folder / "key").write_bytes(b"damaged")
+    await begin("node", "", f"dir={folder}").fails(Code.INVALID_ARGUMENT, "7 bytes")
+    assert (folder / "key").read_bytes() == b"damaged"
+
+
+@scenario
+async def a_reader_resumes_after_its_last_commit(world: World) -> None:
+    do, items, ticket = world.driver.do, world.driver.items, await world.driver.do("create")
+    for run in range(TIMES):
+        node = await world.node(f"dir={world.folder}", "log.path=messages", "log.reader=printer")
+        topic = await world.join(node, ticket)
+        await do("broadcast", topic.name, *numbered(2 * run, 2))
+        first, _uncommitted = got = messages(await items("read", await world.queue(topic), 2))
+        assert [message.content for message in got] == numbered(run, 2)
+        await do("commit", topic.name, first.cursor)
+
+        assert contents(await items("read", await world.queue(topic), 1)) == numbered(run + 1, 1)
+        assert contents(await items("read", await world.queue(topic, 0), 1)) == numbered(0, 1)
+        await do("stop", node.name)
+
+
+@scenario
+async def a_commit_names_what_is_wrong(world: World) -> None:
+    do, begin, ticket = world.driver.do, world.driver.begin, await world.driver.do("create")
+    node = await world.node(f"log.path={world.folder / 'log'}", "log.reader=printer")
+    topic = await world.join(node, ticket)
+    await do("broadcast", topic.name, b"old")
+    cursor = int(await do("cursor", topic.name, 0))
+    for _ in range(TIMES):
+        await begin("commit", topic.name, cursor + 1).fails(Code.INVALID_ARGUMENT, "no cursor of this log")
+    await begin("commit", (await world.alone()).name, 0).fails(Code.INVALID_ARGUMENT, "log.reader")
+    await begin("node", "", "log.reader=a/b").fails(Code.INVALID_ARGUMENT, "log.reader")
+    without_log = await world.node("log.reader=printer")
+    await begin("join", "", without_log.name, ticket, "", "", "").fails(Code.INVALID_ARGUMENT, "log.path")
+
+    await do("commit", topic.name, cursor)
+    await do("delete_log", topic.name)
+    await begin("commit", topic.name, cursor).fails(Code.CLOSED)
+    topic = await world.join(node, ticket)
+    await do("broadcast", topic.name, b"new")
+    lagged, *rest = await world.driver.items("read", await world.queue(topic), 1)
+    assert (lagged[0], contents(rest)) == ("lagged", [b"new"])
 
 
 @scenario

@@ -124,6 +124,7 @@ export class Topic extends Reference<Snapshot> implements Native {
 
   storedAfter = noLog;
   storedBefore = noLog;
+  commit = noLog;
   flush = noLog;
   backup = noLog;
   deleteLog = noLog;

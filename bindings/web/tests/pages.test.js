@@ -317,6 +317,7 @@ test('what a page cannot have is refused by name', async () => {
   const page = await open(browser, url);
   for (const [options, cause] of [
     [{ log: { path: 'log' } }, /log.path: .* no files/],
+    [{ dir: 'data' }, /\bdir: .* no files/],
     [{ stateDir: 'state' }, /state_dir: .* no files/],
     [{ lan: true }, /lan: .* no UDP/],
     [{ caFile: 'ca.pem' }, /ca_file: .* no files/],

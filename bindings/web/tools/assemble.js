@@ -17,6 +17,7 @@ const NARROWED = {
     'path?: string | URL': 'never',
     "relays?: 'default' | 'disabled' | readonly string[]": "'default' | readonly string[]",
     'bindAddresses?: readonly string[]': 'readonly never[]',
+    'dir?: string | URL': 'never',
     'stateDir?: string | URL': 'never',
     'caFile?: string | URL': 'never',
     'lan?: boolean': 'false',

@@ -115,9 +115,9 @@ pub enum Error {
     #[error("{0} is closed")]
     Closed(&'static str),
     /// The time allowed for the call is over.
-    #[error("{what} did not finish within {} ms", .after.as_millis())]
+    #[error("{}", timeout_message(.what, *.after))]
     Timeout {
-        /// The call that did not finish.
+        /// The call that did not finish. A colon and the reason follow, if the reason is known.
         what: &'static str,
         /// The time that was allowed.
         after: Duration,
@@ -204,6 +204,12 @@ pub enum Error {
     TableFull(String),
 }
 
+/// Programs match [`Error::Timeout`] with both of its fields, so it can get no third one for a reason.
+fn timeout_message(what: &str, after: Duration) -> String {
+    let (call, reason) = what.split_at(what.find(':').unwrap_or(what.len()));
+    format!("{call} did not finish within {} ms{reason}", after.as_millis())
+}
+
 /// How the message of an error with [`Error::is_log_locked`] ends.
 pub(crate) const LOG_IS_LOCKED: &str = "another process uses it";
 
@@ -234,10 +240,11 @@ impl Error {
         matches!(self, Error::ValueTimeout { is_written: true, .. })
     }
 
-    /// Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that.
+    /// Whether a join has failed because another process has the topic's log open, or a start because another node runs on the `dir`.
+    /// The option `log.lock_wait` lets both wait for that.
     pub fn is_log_locked(&self) -> bool {
         // Programs match this variant with both of its fields, so it can get no third one.
-        matches!(self, Error::InvalidArgument { argument: "log.path", problem } if problem.ends_with(LOG_IS_LOCKED))
+        matches!(self, Error::InvalidArgument { argument: "log.path" | "dir", problem } if problem.ends_with(LOG_IS_LOCKED))
     }
 
     /// Why the call was refused, if the kind is [`ErrorKind::Refused`].

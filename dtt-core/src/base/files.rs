@@ -55,7 +55,11 @@ impl LockFile {
     /// Makes the file if there is none. It is not truncated: on Windows, a locked file may refuse that.
     pub(crate) fn open(path: &std::path::Path) -> io::Result<Self> {
         let file = File::options().write(true).create(true).truncate(false).open(path)?;
-        Ok(Self { _closed_on_fork: ClosedOnFork::new(&file), file })
+        Ok(Self::of(file))
+    }
+
+    pub(crate) fn of(file: File) -> Self {
+        Self { _closed_on_fork: ClosedOnFork::new(&file), file }
     }
 }
 
@@ -96,6 +100,17 @@ fn try_lock_by_system_call(file: &File) -> io::Result<bool> {
 /// Flushes a file's data to the drive.
 pub(crate) fn flush(file: &File) -> io::Result<()> {
     or_fsync(file.sync_data(), || fsync(file))
+}
+
+/// Makes a new file's name survive a loss of power. Syncing the file does not.
+#[cfg(unix)]
+pub(crate) fn sync_directory(file: &std::path::Path) -> io::Result<()> {
+    let sync = |folder: File| or_fsync(folder.sync_all(), || fsync(&folder));
+    match file.canonicalize().and_then(|file| sync(File::open(file.parent().unwrap_or(&file))?)) {
+        // The directory may be unreadable, and some file systems cannot sync one.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied || is_unsupported(&error) => Ok(()),
+        synced => synced,
+    }
 }
 
 /// On Apple's systems, `sync_data` is `F_FULLFSYNC`, which file systems such as SMB lack. A plain `fsync` is the best that they offer.

@@ -1,4 +1,7 @@
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use super::{
     settings::settings,
@@ -12,6 +15,7 @@ const KEEP: Limits = Limits::Time(Duration::from_secs(1), MAX_KEEP);
 const SIZE: Limits = Limits::Size(1, MAX_MEBIBYTES << 20);
 const MAX_MEBIBYTES: u64 = 4095;
 const LOCK_WAIT: Limits = Limits::Time(Duration::ZERO, Duration::from_secs(24 * 3600));
+const READER: Limits = Limits::Count(1, 64);
 /// A smaller `log.size` without a unit is more likely meant as KiB or MiB than as bytes.
 const LEAST_BARE_SIZE: u64 = 1 << 20;
 
@@ -66,6 +70,7 @@ settings! {
         /// authors with few messages.
         size: usize = "256MiB" within SIZE => is_size_given;
         /// How long a join waits for another process that has the log open, such as the worker that this one replaces.
+        /// A node that starts waits as long for its `dir`.
         lock_wait: Duration = "0s" within LOCK_WAIT;
         /// Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
         /// own readings without downloading the topic's history. It needs `delivery.publish_only`, and has no effect
@@ -74,8 +79,13 @@ settings! {
     }
     lend {
         /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-        /// neither messages nor authors. By default, the topic has no log.
+        /// neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
+        /// topic has no log.
         path: Option<PathBuf> = "default";
+        /// The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`. Subscribers then read the
+        /// log after the cursor of that reader's last `commit`, including this node's own messages. It needs a log. By default,
+        /// there is no reader.
+        reader: Option<String> = "default" within READER, since "0.1.12";
     }
     hidden {
         is_keep_given: bool;
@@ -86,9 +96,9 @@ settings! {
 /// Compares the values, so a default that a program has given equals one that the program has left unset.
 impl PartialEq for LogConfig {
     fn eq(&self, other: &Self) -> bool {
-        let Self { keep, size, lock_wait, outbox, path, is_keep_given: _, is_size_given: _ } = self;
-        (keep, size, lock_wait, outbox, path)
-            == (&other.keep, &other.size, &other.lock_wait, &other.outbox, &other.path)
+        let Self { keep, size, lock_wait, outbox, path, reader, is_keep_given: _, is_size_given: _ } = self;
+        (keep, size, lock_wait, outbox, path, reader)
+            == (&other.keep, &other.size, &other.lock_wait, &other.outbox, &other.path, &other.reader)
     }
 }
 
@@ -111,6 +121,11 @@ impl LogConfig {
             let size = value_after("log.size=").and_then(parse_size).unwrap_or(highest);
             self.size = self.size.max(size.min(highest) as usize);
         }
+    }
+
+    /// The same log for a node with this folder. An absolute path stays.
+    pub(crate) fn within(&self, folder: &Path) -> Self {
+        Self { path: self.path.as_ref().map(|path| folder.join(path)), ..self.clone() }
     }
 
     pub(crate) fn with_limits(&self, keep: Duration, size: usize) -> Self {

@@ -3,6 +3,7 @@
 mod bootstrap;
 mod delivery;
 mod dht;
+mod key_file;
 mod log;
 mod merge;
 pub(crate) mod option_text;
@@ -23,6 +24,7 @@ pub use bootstrap::{BootstrapConfig, BootstrapConfigBuilder};
 pub(crate) use delivery::MAX_PAYLOAD;
 pub use delivery::{DeliveryConfig, DeliveryConfigBuilder, SlowMembers};
 pub use dht::{DhtConfig, DhtConfigBuilder};
+pub use key_file::parse_key_file;
 pub use log::{LogConfig, LogConfigBuilder};
 pub(crate) use log::{ambiguous_argument, ambiguous_limit};
 pub use merge::{
@@ -149,6 +151,20 @@ impl TopicConfig {
             filters => ("values.keys", shown(&table::joined(filters))),
         };
         Err(Error::argument(key, format!("{given} is given, which needs delivery.publish_only=true")))
+    }
+
+    /// Refuses a reader without a log. Only a join knows the topic's protocol.
+    #[cfg(feature = "net")]
+    pub(crate) fn check_reader(&self, protocol: Protocol) -> Result<()> {
+        use crate::base::error::{Error, shown};
+
+        let Some(reader) = self.log.reader() else { return Ok(()) };
+        let problem = match protocol {
+            Protocol::V1 => "but a topic of protocol version 1 has no log",
+            _ if self.log.path().is_none() => "which needs a log; set log.path",
+            _ => return Ok(()),
+        };
+        Err(Error::argument("log.reader", format!("{} is given, {problem}", shown(reader))))
     }
 
     /// The same options for a topic of this version.

@@ -221,10 +221,14 @@ pub fn close_all_nodes() {
 /// Waits for a port that a closing node of this process still holds, so that a program can restart its node.
 pub(super) async fn until_free(address: SocketAddr) {
     let begin = Instant::now();
-    let may_become_free = || nodes().iter().any(|node| node.may_release_ports());
-    while begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && may_become_free() && is_taken(address) {
+    while may_be_restart(begin) && is_taken(address) {
         sleep(timers::PORT_POLL_INTERVAL).await;
     }
+}
+
+/// Whether a node that began to start at that time should still wait for what a closing node of this process may hold.
+pub(super) fn may_be_restart(begin: Instant) -> bool {
+    begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && nodes().iter().any(|node| node.may_release_ports())
 }
 
 pub(crate) fn is_taken(address: SocketAddr) -> bool {

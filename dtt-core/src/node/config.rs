@@ -142,7 +142,7 @@ settings! {
         bind_addresses: Vec<SocketAddr> = "default";
         /// A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a
         /// restart without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory.
-        /// By default, nothing is saved.
+        /// By default it is `state` in `dir`. Without either option, nothing is saved.
         state_dir: Option<PathBuf> = "default";
         /// A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is
         /// the file in `SSL_CERT_FILE`, if that is set.
@@ -150,6 +150,10 @@ settings! {
         /// The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By default
         /// `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
         proxy: Option<String> = "default";
+        /// The node's folder, created if missing. It has the node's key and its `state_dir`, unless the program gives those, and a
+        /// relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on. By default, the node
+        /// has no folder.
+        dir: Option<PathBuf> = "default", since "0.1.12";
     }
     parts {
         /// The default options of the node's topics, including those of the DHT.
@@ -192,8 +196,8 @@ impl NodeConfig {
 }
 
 impl NodeConfigBuilder {
-    /// The node's secret key, which determines its id. Default: a new one. [`crate::parse::secret_key`] makes one from
-    /// bytes.
+    /// The node's secret key, which determines its id. Default: the one in `dir`, or else a new one.
+    /// [`crate::parse::secret_key`] makes one from bytes.
     pub fn secret_key(mut self, key: SecretKey) -> Self {
         self.inner.secret_key = Some(key);
         self.inner.has_lasting_key = true;

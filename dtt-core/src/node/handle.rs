@@ -22,6 +22,7 @@ use super::{
     config::{NodeConfig, Relays},
     default_network,
     endpoint::{bind, closed_endpoint},
+    folder::Folder,
     peer_path::PeerPath,
     platform,
     renewal::Renewal,
@@ -100,7 +101,9 @@ struct Inner {
     topics: tokio::sync::Mutex<HashMap<TopicId, Vec<WeakTopic>>>,
     /// The last session of this node in each version 2 topic: a clock that goes backwards must not give it again.
     sessions: Mutex<LruCache<TopicId, u64>>,
-    /// What the node remembers between its runs, if it has a folder.
+    /// The option `dir`.
+    folder: Option<Arc<Folder>>,
+    /// What the node remembers between its runs, if it has a `state_dir`.
     state: Option<State>,
     lan: Option<Lan>,
     found: Arc<FoundCounters>,
@@ -123,22 +126,31 @@ impl Node {
     ///
     /// It returns when the sockets are bound. The DHT client and the relay connection open in the background.
     /// Panics outside of a Tokio runtime.
+    ///
+    /// With the option `dir`, it fails with `InvalidArgument` if the folder's key is damaged, or if another node still runs on the
+    /// folder after `log.lock_wait` ([`Error::is_log_locked`](crate::Error::is_log_locked)).
     pub async fn spawn(config: NodeConfig) -> Result<Self> {
         // Public futures are boxed, here and below, to keep the caller's stack small.
         Box::pin(Self::spawn_with_clock(config, unix_seconds)).await
     }
 
     /// `unix_seconds`: the clock by which the streams of version 2 topics prove membership.
-    pub(super) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
+    pub(super) async fn spawn_with_clock(mut config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
         config.validate()?;
         platform::check_node(&config)?;
         worker::start()?;
+        let folder = Box::pin(Folder::open(&mut config)).await?;
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
         let span = tracing::debug_span!(target: "dtt::node", "node", id = %key.public().fmt_short());
-        Box::pin(Self::start(config, key, unix_seconds)).instrument(span).await
+        Box::pin(Self::start(config, key, folder, unix_seconds)).instrument(span).await
     }
 
-    async fn start(config: NodeConfig, key: SecretKey, unix_seconds: UnixSeconds) -> Result<Self> {
+    async fn start(
+        config: NodeConfig,
+        key: SecretKey,
+        folder: Option<Arc<Folder>>,
+        unix_seconds: UnixSeconds,
+    ) -> Result<Self> {
         let connections = Connections::default();
         let book = Arc::new(AddressBook::new());
         let access = config.relay_access()?;
@@ -242,6 +254,7 @@ impl Node {
             token: token.clone(),
             topics: Default::default(),
             sessions: Mutex::new(LruCache::sparse(MAX_SESSIONS)),
+            folder,
             state,
             lan,
             found: Arc::default(),
@@ -385,6 +398,10 @@ impl Inner {
     fn shut_down(&self) {
         let Some(shutdown) = self.closer.begin_shutdown() else { return };
         self.token.cancel();
+        // Not in the task below, which may outlast `close`: another process may start as soon as that has returned.
+        if let Some(folder) = &self.folder {
+            folder.close();
+        }
         let router = self.renewal.router.lock().unpoisoned().take();
         let endpoint = self.endpoint.clone();
         let peers_know = self.connections.peers_know();

@@ -13,9 +13,13 @@ mod diagnosis;
 #[cfg(feature = "net")]
 mod endpoint;
 #[cfg(feature = "net")]
+mod folder;
+#[cfg(feature = "net")]
 mod handle;
 #[cfg(feature = "net")]
 mod join_options;
+#[cfg(feature = "net")]
+mod key_file;
 #[cfg(feature = "net")]
 mod neighbors;
 pub mod options;
@@ -41,6 +45,7 @@ pub use self::{
     closing::close_all_nodes,
     config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays},
     diagnosis::{Check, diagnose},
+    folder::key_in_folder,
     handle::Node,
     join_options::JoinOptions,
     peer_path::PeerPath,

@@ -16,7 +16,11 @@ pub(super) fn check_node(config: &NodeConfig) -> Result<()> {
     refuse(
         HAS_FILES,
         NO_FILES,
-        &[("state_dir", config.state_dir().is_some()), ("ca_file", config.ca_file().is_some())],
+        &[
+            ("dir", config.dir().is_some()),
+            ("state_dir", config.state_dir().is_some()),
+            ("ca_file", config.ca_file().is_some()),
+        ],
     )?;
     refuse(HAS_UDP, NO_UDP, &[("lan", config.lan()), ("bind_addresses", !config.bind_addresses().is_empty())])?;
     refuse(

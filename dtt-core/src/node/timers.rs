@@ -12,7 +12,7 @@ pub(super) const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const PORT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a process that exits waits for a log. The thread that exits may be one that the log's writer needs.
 pub(super) const EXIT_LOG_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often a join with `log.lock_wait` tries to lock the log.
+/// How often a join tries to lock its log, and a starting node its folder, within `log.lock_wait`.
 pub(super) const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the tasks of a closed node may hold its endpoint.
 pub(super) const RELEASE_GRACE: Duration = Duration::from_millis(200);

@@ -176,7 +176,10 @@ impl Topic {
     /// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
     ///
     /// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
-    /// [`Lagged`](crate::Event::Lagged). To resume after a restart, use [`Topic::subscribe_after`].
+    /// [`Lagged`](crate::Event::Lagged).
+    ///
+    /// With the option `log.reader`, each subscriber is instead like one of [`Topic::subscribe_after`], and begins after
+    /// the cursor of the last [`Topic::commit`]. That is how a program resumes after a restart.
     ///
     /// # Examples
     ///
@@ -207,10 +210,14 @@ impl Topic {
     /// ```
     pub fn subscribe(&self) -> Events {
         let first = self.first.lock().unpoisoned().take();
+        if let Some(events) = self.subscribe_as_reader() {
+            return events;
+        }
         self.events(first.unwrap_or_else(|| self.inner.parts.subscribers.subscribe()))
     }
 
     /// Like a further call of [`Topic::subscribe`], also if there was no first one: for a library that reads beside the program.
+    /// It ignores `log.reader`.
     pub fn subscribe_beside(&self) -> Events {
         self.events(self.inner.parts.subscribers.subscribe())
     }

@@ -63,8 +63,9 @@ pub unsafe extern "C" fn dtt_error_is_written(error: *const dtt_error_t) -> bool
     handle::borrow(error, "error").is_ok_and(|error| error.is_written)
 }
 
-/// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open. The option `log.lock_wait` lets a
-/// join wait for that. False for every other error, and for NULL. Any thread.
+/// Whether a join has returned DTT_INVALID_ARGUMENT because another process has the topic's log open, or dtt_node_spawn because
+/// another node runs on the `dir`. The option `log.lock_wait` lets both wait for that.
+/// False for every other error, and for NULL. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_error_is_log_locked(error: *const dtt_error_t) -> bool {
     handle::borrow(error, "error").is_ok_and(|error| error.is_log_locked)

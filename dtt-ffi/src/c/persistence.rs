@@ -122,8 +122,8 @@ pub unsafe extern "C" fn dtt_topic_holders(
 /// comes while it is alone. Messages that the log has trimmed unread are reported as DTT_EVENT_MISSED or
 /// DTT_EVENT_LAGGED. A cursor that the log does not know gives DTT_EVENT_LAGGED, and then the whole log.
 ///
-/// Save the cursor after handling each message. A program that ends in between gets that message again. To stop at the
-/// end of the log, use dtt_topic_stored_after.
+/// Save the cursor after handling each message. A program that ends in between gets that message again. To have the log
+/// save it, use dtt_topic_commit. To stop at the end of the log, use dtt_topic_stored_after.
 ///
 /// Any thread. Returns DTT_OK, or:
 /// - DTT_INVALID_ARGUMENT: the topic has no log (`log.path`).
@@ -189,6 +189,32 @@ fn read_log(
     })
 }
 
+/// Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+///
+/// It returns when the position is on disk. Call it with a message's dtt_event_cursor after handling that message. Each
+/// later queue of dtt_topic_subscribe begins after the position, also after a crash or a loss of power. A commit covers
+/// all earlier messages, so a fast reader can commit once for many.
+///
+/// A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. So do not commit an event that
+/// has the cursor 0, such as a message to the neighbors. While the node is suspended, the call waits.
+///
+/// Any thread, also inside a callback. Returns DTT_OK, or:
+/// - DTT_INVALID_ARGUMENT: the topic has no `log.reader`, or the cursor is not one of this log.
+/// - DTT_SYSTEM: the log cannot be written, as on a full disk.
+/// - DTT_CLOSED: the topic is closed.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_commit(
+    topic: *mut dtt_topic_t,
+    cursor: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let topic = handle::borrow(topic, "topic")?;
+        Ok(topic.run(cursor, move |topic| async move { topic.commit(cursor).await })??)
+    })
+}
+
 /// Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,
 /// DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
@@ -220,7 +246,7 @@ pub unsafe extern "C" fn dtt_topic_delete_log(topic: *mut dtt_topic_t, error: *m
     entry(error, || Ok(handle::borrow(topic, "topic")?.run((), closing::delete_log)??))
 }
 
-/// Writes the cursor behind which the last `count` messages of the topic's log stand: for dtt_topic_subscribe_after. Any thread. DTT_OK,
+/// Writes the cursor that precedes the last `count` messages of the topic's log, for dtt_topic_subscribe_after. Any thread. DTT_OK,
 /// DTT_INVALID_ARGUMENT if the topic has no log, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_cursor_before(

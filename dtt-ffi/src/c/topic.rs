@@ -187,7 +187,10 @@ pub unsafe extern "C" fn dtt_topic_broadcast(
 /// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
 ///
 /// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
-/// DTT_EVENT_LAGGED. To resume after a restart, use dtt_topic_subscribe_after.
+/// DTT_EVENT_LAGGED.
+///
+/// With the option `log.reader`, each subscriber is instead like one of dtt_topic_subscribe_after, and begins after the
+/// cursor of the last dtt_topic_commit. That is how a program resumes after a restart.
 ///
 /// Any thread. Returns DTT_OK, or:
 /// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.

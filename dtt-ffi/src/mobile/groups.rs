@@ -366,7 +366,8 @@ impl Record for DeliveryConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct LogConfig {
     /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-    /// neither messages nor authors. By default, the topic has no log.
+    /// neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
+    /// topic has no log.
     #[uniffi(default = None)]
     pub path: Option<String>,
     /// The retention time, counted from when a message was stored. Downtime counts once the node has reached another
@@ -377,8 +378,8 @@ pub struct LogConfig {
     /// authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
-    /// How long a join waits for another process that has the log open, such as the worker that this one replaces.
-    /// Default: 0s.
+    /// How long a join waits for another process that has the log open, such as the worker that this one replaces. A
+    /// node that starts waits as long for its `dir`. Default: 0s.
     #[uniffi(default = None)]
     pub lock_wait: Option<Millis>,
     /// Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
@@ -386,11 +387,17 @@ pub struct LogConfig {
     /// without a log. Default: false. Since 0.1.8.
     #[uniffi(default = None)]
     pub outbox: Option<bool>,
+    /// The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
+    /// Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
+    /// messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+    #[uniffi(default = None)]
+    pub reader: Option<String>,
 }
 
 impl Record for LogConfig {
     fn set_all(&self, options: &mut Options) -> Outcome {
         set(options, "log.path", &self.path)?;
+        set(options, "log.reader", &self.reader)?;
         set(options, "log.keep", &self.keep)?;
         set(options, "log.size", &self.size)?;
         set(options, "log.lock_wait", &self.lock_wait)?;
@@ -401,6 +408,7 @@ impl Record for LogConfig {
     fn of(options: &Options) -> Self {
         Self {
             path: get(options, "log.path"),
+            reader: get(options, "log.reader"),
             keep: get(options, "log.keep"),
             size: get(options, "log.size"),
             lock_wait: get(options, "log.lock_wait"),

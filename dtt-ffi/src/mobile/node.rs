@@ -4,6 +4,7 @@ mod abandoned;
 
 use std::{
     net::SocketAddr,
+    path::PathBuf,
     sync::{
         Arc, Mutex, Weak,
         atomic::{AtomicBool, Ordering},
@@ -60,6 +61,8 @@ pub struct RawNode {
     closed: AtomicBool,
     /// The option `bind_addresses`.
     sockets: Vec<SocketAddr>,
+    /// The option `dir`.
+    dir: Option<PathBuf>,
     /// The path of the log of topics that name none.
     default_log: Option<String>,
 }
@@ -69,7 +72,7 @@ pub struct RawNode {
 struct Joined {
     topic: Weak<RawTopic>,
     /// The path of its log.
-    log: Option<String>,
+    log: Option<PathBuf>,
 }
 
 #[uniffi::export]
@@ -88,13 +91,14 @@ impl RawNode {
                 node: key.map(|key| key.public().into()),
                 joining: None,
                 sockets: built.bind_addresses().to_vec(),
+                dir: built.dir().clone(),
                 log: None,
             };
             let node = claim.open(Box::pin(Node::spawn(built))).await?;
-            Ok::<_, RawError>((node, claim.sockets))
+            Ok::<_, RawError>((node, claim))
         };
 
-        let (node, sockets) = run(cancel, spawn).await?;
+        let (node, Claim { sockets, dir, .. }) = run(cancel, spawn).await?;
         Ok(Self {
             id: node.id().into(),
             node: Held::new("the node", node),
@@ -102,6 +106,7 @@ impl RawNode {
             turn: Default::default(),
             closed: AtomicBool::new(false),
             sockets,
+            dir,
             default_log,
         })
     }
@@ -280,10 +285,12 @@ impl RawNode {
         let node = self.node.get()?;
         let rotation = options.rotation.take().map(|rotation| Foreign::new(rotation, Mask::current()));
         let log = log_path(options.config.as_ref()).or_else(|| self.default_log.clone());
+        let log = log.map(|path| self.dir.clone().unwrap_or_default().join(path));
         let claim = Claim {
             node: Some(self.id()),
             joining: Some(std::ptr::from_ref(self).addr()),
             sockets: Vec::new(),
+            dir: None,
             log: log.clone().map(|path| (path, find_id)),
         };
 
@@ -305,7 +312,7 @@ impl RawNode {
 
     /// Notes a topic, which the node releases when it closes. Returns false if the node is closing, and may have
     /// released its topics already.
-    fn keep(&self, topic: &Arc<RawTopic>, log: Option<String>) -> bool {
+    fn keep(&self, topic: &Arc<RawTopic>, log: Option<PathBuf>) -> bool {
         let mut topics = self.topics();
         if self.is_closed() {
             return false;

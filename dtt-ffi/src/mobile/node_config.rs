@@ -134,6 +134,7 @@ mod tests {
             (Kind::Filters, _) => "settings/7,all/#",
             (Kind::Proxy, _) => "http://proxy.example:3128",
             (Kind::Path, _) => "/tmp/dtt",
+            (Kind::Name, _) => "printer",
             other => panic!("a test is missing for {other:?}"),
         };
         text.to_owned()

@@ -107,7 +107,7 @@ impl Record for TopicConfig {
 /// The options of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct NodeConfig {
-    /// The node's secret key, which makes its id. Default: a new one.
+    /// The node's secret key, which makes its id. Default: the one in `dir`, or else a new one.
     #[uniffi(default = None)]
     pub secret_key: Option<RawSecretKey>,
     /// Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none
@@ -119,8 +119,8 @@ pub struct NodeConfig {
     #[uniffi(default = None)]
     pub bind_addresses: Option<Vec<String>>,
     /// A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-    /// without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
-    /// default, nothing is saved.
+    /// without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
+    /// it is `state` in `dir`. Without either option, nothing is saved.
     #[uniffi(default = None)]
     pub state_dir: Option<String>,
     /// How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
@@ -177,6 +177,11 @@ pub struct NodeConfig {
     /// Default: true. Since 0.1.11.
     #[uniffi(default = None)]
     pub pin_paths: Option<bool>,
+    /// The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
+    /// those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
+    /// By default, the node has no folder. Since 0.1.12.
+    #[uniffi(default = None)]
+    pub dir: Option<String>,
 }
 
 impl Record for NodeConfig {
@@ -186,6 +191,7 @@ impl Record for NodeConfig {
         set(options, "state_dir", &self.state_dir)?;
         set(options, "ca_file", &self.ca_file)?;
         set(options, "proxy", &self.proxy)?;
+        set(options, "dir", &self.dir)?;
         set(options, "address_lookups", &self.address_lookups)?;
         set(options, "port_mapping", &self.port_mapping)?;
         set(options, "max_message_size", &self.max_message_size)?;
@@ -208,6 +214,7 @@ impl Record for NodeConfig {
             state_dir: get(options, "state_dir"),
             ca_file: get(options, "ca_file"),
             proxy: get(options, "proxy"),
+            dir: get(options, "dir"),
             address_lookups: get(options, "address_lookups"),
             port_mapping: get(options, "port_mapping"),
             max_message_size: get(options, "max_message_size"),

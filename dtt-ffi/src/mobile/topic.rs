@@ -198,6 +198,12 @@ impl RawTopic {
         self.queue(|topic| RawEvents::of_log(topic, |topic| topic.stored_before(cursor, count)))
     }
 
+    /// Saves the position of the topic's reader.
+    pub async fn commit(&self, cursor: Option<u64>, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        let topic = self.topic.get()?;
+        run(cancel, async move { topic.commit(cursor).await }).await
+    }
+
     /// Waits until all that is in the topic's log survives a loss of power.
     pub async fn flush(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let topic = self.topic.get()?;
@@ -215,7 +221,7 @@ impl RawTopic {
         run(cancel, closing::delete_log(self.topic.get()?)).await
     }
 
-    /// The cursor behind which the last messages of the topic's log stand.
+    /// The cursor that precedes the last `count` messages of the topic's log.
     pub fn cursor_before(&self, count: u64) -> Outcome<u64> {
         Ok(self.topic.get()?.cursor_before(count)?)
     }

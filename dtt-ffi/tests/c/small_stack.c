@@ -307,6 +307,7 @@ static int changed(void) {
     CALL(dtt_topic_confirm,                                                                                            \
          dtt_topic_confirm(by_name, room, DTT_ID_LEN, values[0], values[1], 8, 1, NULL) == DTT_TIMEOUT)                \
     CALL(dtt_topic_holders, !dtt_topic_holders(by_name, id, sizeof id, values[0], values[1], &holders, &error))        \
+    CALL(dtt_topic_commit, !dtt_topic_commit(by_name, 0, &error))                                                      \
     CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
     CALL(dtt_topic_backup, backed_up())                                                                                \
     CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
@@ -369,7 +370,8 @@ static const dtt_config_t *topic_config(void) {
     static char path[] = "/tmp/dtt-small-stack-XXXXXX";
     /* An empty file becomes a log. Nobody needs its name once it is open. */
     if (of_topic == NULL) close(mkstemp(path));
-    return dtt_config_new(&of_topic, &error) == DTT_OK && dtt_config_set(of_topic, "log.path", path, &error) == DTT_OK ? of_topic : NULL;
+    if (dtt_config_new(&of_topic, &error) != DTT_OK || dtt_config_set(of_topic, "log.reader", "reader", &error) != DTT_OK) return NULL;
+    return dtt_config_set(of_topic, "log.path", path, &error) == DTT_OK ? of_topic : NULL;
 }
 
 typedef struct {

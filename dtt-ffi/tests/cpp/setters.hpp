@@ -5,6 +5,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.state_dir("/tmp/dtt").get("state_dir") == "/tmp/dtt");
     CHECK(config.ca_file("/tmp/dtt").get("ca_file") == "/tmp/dtt");
     CHECK(config.proxy("http://proxy.example:3128").get("proxy") == "http://proxy.example:3128");
+    CHECK(config.dir("/tmp/dtt").get("dir") == "/tmp/dtt");
     CHECK(config.address_lookups("disabled").get("address_lookups") == "disabled");
     CHECK(config.port_mapping(false).get("port_mapping") == "false");
     CHECK(config.max_message_size(777).get("max_message_size") == "777");
@@ -67,6 +68,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.delivery_slow_members("skip").get("delivery.slow_members") == "skip");
     CHECK(config.delivery_batch_signatures(true).get("delivery.batch_signatures") == "true");
     CHECK(config.log_path("/tmp/dtt").get("log.path") == "/tmp/dtt");
+    CHECK(config.log_reader("printer").get("log.reader") == "printer");
     CHECK(config.log_keep(7777ms).get("log.keep") == "7777ms");
     CHECK(config.log_size(777).get("log.size") == "777");
     CHECK(config.log_lock_wait(7777ms).get("log.lock_wait") == "7777ms");

@@ -82,6 +82,12 @@ fn node_keys(bytes: &[u8]) {
         assert_eq!(key.to_bytes(), *array);
         assert_eq!(*key.public().as_bytes(), SigningKey::from_bytes(array).verifying_key().to_bytes());
     }
+    if let Ok(key) = dtt_core::parse_key_file(bytes) {
+        assert_ne!(key.to_bytes(), [0; 32]);
+        assert!(array.map_or(bytes.len() >= 64, |array| key.to_bytes() == *array));
+        let digits = hex(&key.to_bytes());
+        assert_eq!(dtt_core::parse_key_file(digits.as_bytes()).expect("digits parse").to_bytes(), key.to_bytes());
+    }
     let id = parse::endpoint_id(bytes);
     assert_eq!(id.is_ok(), array.is_some_and(|array| VerifyingKey::from_bytes(array).is_ok()));
     match id {

@@ -211,6 +211,7 @@ public final class Driver {
                 table.values().forEach(value -> tell(id, value));
             }
             case "follow" -> follow(id, topic, text(words[1]));
+            case "commit" -> topic.commit(Long.parseLong(words[1])).get();
             case "backup" -> topic.backup(words[1]).get();
             case "remove" -> topic.remove(new NodeId(words[1])).get();
             case "access" -> {

@@ -159,6 +159,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
             table.values.forEach { tell(id, it) }
         }
         "follow" -> topic().watch(text(words[1])).collect { tell(id, it) }
+        "commit" -> topic().commit(words[1].toULong())
         "backup" -> topic().backup(words[1])
         "remove" -> topic().remove(NodeId(words[1]))
         "access" -> {

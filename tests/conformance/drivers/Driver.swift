@@ -195,6 +195,7 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
             for value in try topic.localValues(text(words[1])) { tell(id, value) }
         }
     case "follow": for try await value in try topic.watch(text(words[1])) { tell(id, value) }
+    case "commit": try await topic.commit(UInt64(words[1]))
     case "backup": try await topic.backup(to: words[1])
     case "remove": try await topic.remove(NodeId(hex: words[1]))
     case "access":

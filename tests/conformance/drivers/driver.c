@@ -657,6 +657,8 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
     } else if (is(command, "set") || is(command, "delete") || is(command, "get") || is(command, "values") || is(command, "follow") ||
                is(command, "first")) {
         return execute_on_values(command, topic);
+    } else if (is(command, "commit")) {
+        TRY(dtt_topic_commit, topic, number(words[1]));
     } else if (is(command, "backup")) {
         TRY(dtt_topic_backup, topic, words[1]);
     } else if (is(command, "remove")) {

@@ -343,6 +343,8 @@ private:
         } else if (verb == "follow") {
             dtt::value_watch watch = topics_[name].watch(bytes(words[1]));
             while (const auto value = watch.next()) tell(id, *value);
+        } else if (verb == "commit") {
+            topics_[name].commit(std::stoull(words[1]));
         } else if (verb == "backup") {
             topics_[name].backup(words[1]);
         } else if (verb == "remove") {

@@ -413,6 +413,8 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return "", topic.RemoveStolen(ctx, must(dtt.ParseNodeID(words[0])))
 	case "set", "delete", "get", "values", "follow", "first":
 		return "", onValues(ctx, id, verb, topic, string(bytes(words[0])), words[1:])
+	case "commit":
+		return "", topic.Commit(ctx, number(words[0]))
 	case "backup":
 		return "", topic.Backup(ctx, words[0])
 	case "remove":

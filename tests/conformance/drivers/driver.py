@@ -230,6 +230,8 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["follow", topic, filter]:
             async for value in topics[topic].watch(text_of(filter)):
                 tell_value(id, value)
+        case ["commit", topic, cursor]:
+            await topics[topic].commit(int(cursor))
         case ["backup", topic, copy]:
             await topics[topic].backup(copy)
         case ["remove", topic, key]:

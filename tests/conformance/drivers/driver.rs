@@ -351,6 +351,7 @@ impl Driver {
                     tell_value(id, &value);
                 }
             }
+            ["commit", name, cursor] => topic(name).commit(cursor.parse::<u64>()?).await?,
             ["backup", name, path] => topic(name).backup(path).await?,
             ["remove", name, key] => topic(name).remove(key.parse()?).await?,
             ["access", name, after] => {
@@ -412,7 +413,7 @@ impl Driver {
                 let sent = topic(name).post(bytes(content)?).await?;
                 topic(name).confirm(sent, stores, limit).await?;
             }
-            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe_beside().with_gaps()),
+            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe().with_gaps()),
             ["subscribe", new, name, cursor] => queue(new, topic(name).subscribe_after(cursor.parse()?)?),
             ["stored", new, name, cursor] => queue(new, topic(name).stored_after(cursor.parse()?)?),
             ["read", name, count] => read(id, &mut *self.queues.get(name).lock().await, count.parse()?).await,

@@ -224,6 +224,8 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'follow':
       for await (const value of topic.watch(text(first))) tellValue(id, value);
       return;
+    case 'commit':
+      return topic.commit(first);
     case 'backup':
       return topic.backup(first);
     case 'remove':

@@ -16,6 +16,7 @@ KINDS = {
     "flag": ("value bool", "strconv.FormatBool(value)"),
     "hosts": ("values ...string", "list(values)"),
     "ids": ("values ...NodeID", "list(values)"),
+    "name": ("value string", "value"),
     "path": ("value string", "value"),
     "port": ("value uint16", "strconv.Itoa(int(value))"),
     "proxy": ("value string", "value"),

@@ -57,6 +57,7 @@ KINDS = {
     "flag": "bool",
     "hosts": "Vec<String>",
     "ids": "Vec<String>",
+    "name": "String",
     "path": "String",
     "port": "u16",
     "proxy": "String",
@@ -130,7 +131,11 @@ impl Value for {name} {{
 def options(tables: Tables) -> str:
     imports = wrapped(", ".join(sorted(part.name for part in tables.parts)), MAX_WIDTH - 9)
     parts = [Field(part.field, part.name, part.doc) for part in tables.parts]
-    key = Field("secret_key", "RawSecretKey", "The node's secret key, which makes its id. Default: a new one.")
+    key = Field(
+        "secret_key",
+        "RawSecretKey",
+        "The node's secret key, which makes its id. Default: the one in `dir`, or else a new one.",
+    )
     text = OPTIONS_HEAD.replace("GROUPS", "\n        ".join(imports))
     text += options_record(tables.topic, [], parts)
     return text + options_record(tables.node, [key], [Field("topics", tables.topic.name, TOPICS_DOC)])
@@ -144,7 +149,7 @@ def option_field(option: Option) -> Field:
 def options_record(group: Group, first: list[Field], nested: list[Field]) -> str:
     """`first` are fields that the table lacks, and `nested` those that hold other groups."""
     released = [option_field(option) for option in group.options if not option.is_appended]
-    appended = [option_field(option) for option in group.options if option.is_appended]
+    appended = [option_field(option) for option in group.settings if option.is_appended]
     fields = ""
     for field in first + released + nested + appended:
         fields += comment("    ///", field.doc)

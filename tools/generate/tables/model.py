@@ -9,11 +9,12 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[3]
 FIRST_VERSION = "0.1.0"
-#: Options that came after their structure was released. Programs may pass fields by position, so these come last.
-APPENDED = {
-    "forwarded_port",
+#: Options that came after their structure was released. Programs may pass fields by position, so these come last, and
+#: in this order. Add a new one at the end.
+APPENDED = [
     "ca_file",
     "proxy",
+    "forwarded_port",
     "bbr",
     "light",
     "neighbors",
@@ -22,7 +23,9 @@ APPENDED = {
     "log.lock_wait",
     "log.outbox",
     "values.keys",
-}
+    "dir",
+    "log.reader",
+]
 #: The fields of a node's options that are not in the table.
 TOPICS_DOC = "The options of topics that are joined without options of their own, the DHT's among them."
 
@@ -70,6 +73,11 @@ class Option:
         return self.key in APPENDED
 
     @property
+    def rank(self) -> int:
+        """Sorts the fields of a structure. It is the same for all options that are not appended."""
+        return APPENDED.index(self.key) if self.is_appended else -1
+
+    @property
     def is_switch(self) -> bool:
         """Whether it switches its whole group on and off."""
         return self.name == "enabled"
@@ -111,7 +119,7 @@ class Group:
     @property
     def settings(self) -> list[Option]:
         settings = [option for option in self.options if not option.is_switch]
-        return sorted(settings, key=lambda option: option.is_appended)
+        return sorted(settings, key=lambda option: option.rank)
 
     @property
     def has_switch(self) -> bool:

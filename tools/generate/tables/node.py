@@ -22,6 +22,7 @@ KINDS = {
     "flag": "boolean",
     "hosts": "readonly string[]",
     "ids": "readonly string[]",
+    "name": "string",
     "path": "string | URL",
     "port": "number | 'default'",
     "proxy": "string",

@@ -77,6 +77,7 @@ OPTIONAL_KINDS = {
     "filters": ("Sequence[str]", "()"),
     "hosts": ("Sequence[str] | None", "None"),
     "ids": ("Sequence[str]", "()"),
+    "name": ("str | None", "None"),
     "path": ("str | PathLike[str] | None", "None"),
     "port": ("int | None", "None"),
     "proxy": ("str | None", "None"),
@@ -119,7 +120,10 @@ def topic_class(tables: Tables) -> str:
 
 
 def node_class(node: Group) -> str:
-    key_doc = "The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes; None for a new one."
+    key_doc = (
+        "The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes. "
+        "None stands for the one in `dir`, or else for a new one."
+    )
     text = "\n\n@with_old_names\n@dataclass(frozen=True, repr=False)\n" + class_head(node, "NodeBase")
     text += field("secret_key", "SecretKey | bytes | None", "None", key_doc)
     text += "".join(option_field(option) for option in node.settings if not option.is_appended)

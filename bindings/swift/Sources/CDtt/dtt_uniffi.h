@@ -761,6 +761,11 @@ uint64_t uniffi_dtt_fn_method_rawtopic_broadcast_neighbors(uint64_t ptr, RustBuf
 uint64_t uniffi_dtt_fn_method_rawtopic_close(uint64_t ptr, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_COMMIT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_COMMIT
+uint64_t uniffi_dtt_fn_method_rawtopic_commit(uint64_t ptr, RustBuffer cursor, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CONFIRM
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CONFIRM
 uint64_t uniffi_dtt_fn_method_rawtopic_confirm(uint64_t ptr, RustBuffer message, int64_t stores, uint64_t limit, RustBuffer cancel
@@ -1899,6 +1904,12 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CLOSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CLOSE
 uint16_t uniffi_dtt_checksum_method_rawtopic_close(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_COMMIT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_COMMIT
+uint16_t uniffi_dtt_checksum_method_rawtopic_commit(void
 
 );
 #endif

@@ -9,7 +9,8 @@ public protocol DttFailure: Error {
     var message: String { get }
     /// Whether a write of a value has happened although it has timed out. Only the confirmation of its `stores` is missing then.
     var isWritten: Bool { get }
-    /// Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that.
+    /// Whether a join has failed because another process has the topic's log open, or a start because another node runs on the `dir`.
+    /// The option `log.lock_wait` lets both wait for that.
     var isLogLocked: Bool { get }
     /// Why the call was refused, as a fixed name such as `removed` or `invitation_expired`. Later versions may have more names.
     var refusal: String? { get }

@@ -5,13 +5,14 @@ import Foundation
 // takes a path also takes a file URL.
 
 extension NodeConfig {
-    /// Returns these options with `stateDir`, `caFile` or both set to file URLs. An option that is not given keeps its value.
+    /// Returns these options with any of `stateDir`, `caFile` and `dir` set to file URLs. An option that is not given keeps its value.
     ///
     /// - Throws: ``DttError`` of the kind `invalidArgument` if a URL is no file URL.
-    public func withPaths(stateDir: URL? = nil, caFile: URL? = nil) throws -> NodeConfig {
+    public func withPaths(stateDir: URL? = nil, caFile: URL? = nil, dir: URL? = nil) throws -> NodeConfig {
         var config = self
         if let stateDir { config.stateDir = try filePath(stateDir, argument: "stateDir") }
         if let caFile { config.caFile = try filePath(caFile, argument: "caFile") }
+        if let dir { config.dir = try filePath(dir, argument: "dir") }
         return config
     }
 }
@@ -20,8 +21,10 @@ extension LogConfig {
     /// The options of a log at a file URL.
     ///
     /// - Throws: ``DttError`` of the kind `invalidArgument` if `path` is no file URL.
-    public init(path: URL, keep: Duration? = nil, size: UInt32? = nil, lockWait: Duration? = nil, outbox: Bool? = nil) throws {
-        self.init(path: try filePath(path, argument: "path"), keep: keep, size: size, lockWait: lockWait, outbox: outbox)
+    public init(
+        path: URL, keep: Duration? = nil, size: UInt32? = nil, lockWait: Duration? = nil, outbox: Bool? = nil, reader: String? = nil
+    ) throws {
+        self.init(path: try filePath(path, argument: "path"), keep: keep, size: size, lockWait: lockWait, outbox: outbox, reader: reader)
     }
 }
 

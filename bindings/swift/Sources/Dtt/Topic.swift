@@ -56,8 +56,10 @@ public final class Topic: Sendable {
     /// The first subscriber of a handle gets the events since the join, with at most the last 4 MiB of messages. Each
     /// further one begins with the present state and neighbors. This node's own broadcasts do not come back.
     ///
-    /// A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`. To
-    /// resume after a restart, use ``events(after:)``.
+    /// A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`.
+    ///
+    /// With the option `log.reader`, each subscriber is instead like one of ``events(after:)``, and begins after the
+    /// cursor of the last ``commit(_:)``. That is how a program resumes after a restart.
     public var events: Events { Events(try? raw.subscribe(), of: self) }
 
     /// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
@@ -104,6 +106,23 @@ public final class Topic: Sendable {
         Events(try native { try raw.storedBefore(cursor: cursor, count: count) }, of: self)
     }
 
+    /// Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+    ///
+    /// It returns when the position is on disk. Call it with a message's `cursor` after handling that message. Each later
+    /// subscriber begins after the position, also after a crash or a loss of power. A commit covers all earlier messages,
+    /// so a fast reader can commit once for many.
+    ///
+    /// A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. nil saves nothing: a message
+    /// to the neighbors has no cursor. While the node is suspended, the call waits.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the topic has no `log.reader`, or the cursor is not one of this log.
+    ///   - with `isSystem`: the log cannot be written, as on a full disk.
+    ///   - `closed`: the topic is closed.
+    public func commit(_ cursor: UInt64?) async throws {
+        try await native { [raw] in try await raw.commit(cursor: cursor, cancel: $0) }
+    }
+
     /// Waits until all that is in the topic's log survives a loss of power.
     ///
     /// - Throws: ``DttError`` with `isSystem` if the disk does not take it, and of the kinds `closed`, and `invalidArgument` if the topic has no log.
@@ -128,7 +147,7 @@ public final class Topic: Sendable {
         try await close()
     }
 
-    /// The cursor behind which the last messages of the topic's log stand: for ``events(after:)``.
+    /// The cursor that precedes the last `count` messages of the topic's log, for ``events(after:)``.
     public func cursor(beforeLast count: UInt64) throws -> UInt64 {
         try native { try raw.cursorBefore(count: count) }
     }

@@ -3165,12 +3165,17 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func close(cancel: RawCancel?) async throws
 
     /**
+     * Saves the position of the topic's reader.
+     */
+    func commit(cursor: UInt64?, cancel: RawCancel?) async throws
+
+    /**
      * Waits until so many other members have stored a message of this node, but no longer than the limit.
      */
     func confirm(message: MessageId, stores: Int64, limit: Millis, cancel: RawCancel?) async throws
 
     /**
-     * The cursor behind which the last messages of the topic's log stand.
+     * The cursor that precedes the last `count` messages of the topic's log.
      */
     func cursorBefore(count: UInt64) throws  -> UInt64
 
@@ -3658,6 +3663,25 @@ open func close(cancel: RawCancel?)async throws   {
 }
 
     /**
+     * Saves the position of the topic's reader.
+     */
+open func commit(cursor: UInt64?, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_commit(
+                        self.uniffiCloneHandle(),FfiConverterOptionUInt64.lower(cursor),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
      * Waits until so many other members have stored a message of this node, but no longer than the limit.
      */
 open func confirm(message: MessageId, stores: Int64, limit: Millis, cancel: RawCancel?)async throws   {
@@ -3677,7 +3701,7 @@ open func confirm(message: MessageId, stores: Int64, limit: Millis, cancel: RawC
 }
 
     /**
-     * The cursor behind which the last messages of the topic's log stand.
+     * The cursor that precedes the last `count` messages of the topic's log.
      */
 open func cursorBefore(count: UInt64)throws  -> UInt64  {
     return try  FfiConverterUInt64.lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
@@ -5660,7 +5684,8 @@ public func FfiConverterTypeFirstNeighbors_lower(_ value: FirstNeighbors) -> Rus
 public struct LogConfig: Equatable, Hashable {
     /**
      * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-     * neither messages nor authors. By default, the topic has no log.
+     * neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
+     * topic has no log.
      */
     public var path: String?
     /**
@@ -5674,8 +5699,8 @@ public struct LogConfig: Equatable, Hashable {
      */
     public var size: UInt32?
     /**
-     * How long a join waits for another process that has the log open, such as the worker that this one replaces.
-     * Default: 0s.
+     * How long a join waits for another process that has the log open, such as the worker that this one replaces. A
+     * node that starts waits as long for its `dir`. Default: 0s.
      */
     public var lockWait: Millis?
     /**
@@ -5684,13 +5709,20 @@ public struct LogConfig: Equatable, Hashable {
      * without a log. Default: false. Since 0.1.8.
      */
     public var outbox: Bool?
+    /**
+     * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
+     * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
+     * messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+     */
+    public var reader: String?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
     public init(
         /**
          * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-         * neither messages nor authors. By default, the topic has no log.
+         * neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
+         * topic has no log.
          */path: String? = nil,
         /**
          * The retention time, counted from when a message was stored. Downtime counts once the node has reached another
@@ -5701,19 +5733,25 @@ public struct LogConfig: Equatable, Hashable {
          * authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
          */size: UInt32? = nil,
         /**
-         * How long a join waits for another process that has the log open, such as the worker that this one replaces.
-         * Default: 0s.
+         * How long a join waits for another process that has the log open, such as the worker that this one replaces. A
+         * node that starts waits as long for its `dir`. Default: 0s.
          */lockWait: Millis? = nil,
         /**
          * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
          * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
          * without a log. Default: false. Since 0.1.8.
-         */outbox: Bool? = nil) {
+         */outbox: Bool? = nil,
+        /**
+         * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
+         * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
+         * messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+         */reader: String? = nil) {
         self.path = path
         self.keep = keep
         self.size = size
         self.lockWait = lockWait
         self.outbox = outbox
+        self.reader = reader
     }
 
 
@@ -5736,7 +5774,8 @@ public struct FfiConverterTypeLogConfig: FfiConverterRustBuffer {
                 keep: FfiConverterOptionTypeMillis.read(from: &buf),
                 size: FfiConverterOptionUInt32.read(from: &buf),
                 lockWait: FfiConverterOptionTypeMillis.read(from: &buf),
-                outbox: FfiConverterOptionBool.read(from: &buf)
+                outbox: FfiConverterOptionBool.read(from: &buf),
+                reader: FfiConverterOptionString.read(from: &buf)
         )
     }
 
@@ -5746,6 +5785,7 @@ public struct FfiConverterTypeLogConfig: FfiConverterRustBuffer {
         FfiConverterOptionUInt32.write(value.size, into: &buf)
         FfiConverterOptionTypeMillis.write(value.lockWait, into: &buf)
         FfiConverterOptionBool.write(value.outbox, into: &buf)
+        FfiConverterOptionString.write(value.reader, into: &buf)
     }
 }
 
@@ -6384,7 +6424,7 @@ public func FfiConverterTypeNodeAddress_lower(_ value: NodeAddress) -> RustBuffe
  */
 public struct NodeConfig: Equatable, Hashable {
     /**
-     * The node's secret key, which makes its id. Default: a new one.
+     * The node's secret key, which makes its id. Default: the one in `dir`, or else a new one.
      */
     public var secretKey: RawSecretKey?
     /**
@@ -6399,8 +6439,8 @@ public struct NodeConfig: Equatable, Hashable {
     public var bindAddresses: [String]?
     /**
      * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-     * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
-     * default, nothing is saved.
+     * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
+     * it is `state` in `dir`. Without either option, nothing is saved.
      */
     public var stateDir: String?
     /**
@@ -6470,12 +6510,18 @@ public struct NodeConfig: Equatable, Hashable {
      * Default: true. Since 0.1.11.
      */
     public var pinPaths: Bool?
+    /**
+     * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
+     * those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
+     * By default, the node has no folder. Since 0.1.12.
+     */
+    public var dir: String?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
     public init(
         /**
-         * The node's secret key, which makes its id. Default: a new one.
+         * The node's secret key, which makes its id. Default: the one in `dir`, or else a new one.
          */secretKey: RawSecretKey? = nil,
         /**
          * Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none
@@ -6487,8 +6533,8 @@ public struct NodeConfig: Equatable, Hashable {
          */bindAddresses: [String]? = nil,
         /**
          * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-         * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
-         * default, nothing is saved.
+         * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
+         * it is `state` in `dir`. Without either option, nothing is saved.
          */stateDir: String? = nil,
         /**
          * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
@@ -6543,7 +6589,12 @@ public struct NodeConfig: Equatable, Hashable {
          * Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
          * punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
          * Default: true. Since 0.1.11.
-         */pinPaths: Bool? = nil) {
+         */pinPaths: Bool? = nil,
+        /**
+         * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
+         * those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
+         * By default, the node has no folder. Since 0.1.12.
+         */dir: String? = nil) {
         self.secretKey = secretKey
         self.relays = relays
         self.bindAddresses = bindAddresses
@@ -6561,6 +6612,7 @@ public struct NodeConfig: Equatable, Hashable {
         self.light = light
         self.neighbors = neighbors
         self.pinPaths = pinPaths
+        self.dir = dir
     }
 
 
@@ -6595,7 +6647,8 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
                 bbr: FfiConverterOptionBool.read(from: &buf),
                 light: FfiConverterOptionBool.read(from: &buf),
                 neighbors: FfiConverterOptionUInt32.read(from: &buf),
-                pinPaths: FfiConverterOptionBool.read(from: &buf)
+                pinPaths: FfiConverterOptionBool.read(from: &buf),
+                dir: FfiConverterOptionString.read(from: &buf)
         )
     }
 
@@ -6617,6 +6670,7 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
         FfiConverterOptionBool.write(value.light, into: &buf)
         FfiConverterOptionUInt32.write(value.neighbors, into: &buf)
         FfiConverterOptionBool.write(value.pinPaths, into: &buf)
+        FfiConverterOptionString.write(value.dir, into: &buf)
     }
 }
 
@@ -12171,10 +12225,13 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_close() != 26616) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_dtt_checksum_method_rawtopic_commit() != 1698) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_method_rawtopic_confirm() != 64857) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 57356) {
+    if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 1512) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_delete_log() != 30479) {

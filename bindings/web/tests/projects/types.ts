@@ -14,6 +14,8 @@ for (const content of contents) await crypto.subtle.digest('SHA-256', content);
 new Blob(contents);
 
 // @ts-expect-error
+Node.start({ dir: 'data' });
+// @ts-expect-error
 Node.start({ stateDir: 'state' });
 // @ts-expect-error
 Node.start({ caFile: 'ca.pem' });

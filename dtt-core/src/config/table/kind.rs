@@ -39,6 +39,8 @@ pub enum Kind {
     Ids,
     /// Filters of retained values with commas between them, or `none`.
     Filters,
+    /// ASCII letters, digits, `-`, `_` and `.`, or `default`.
+    Name,
 }
 
 impl Kind {
@@ -58,6 +60,7 @@ impl Kind {
             Kind::Ids => "list of node ids",
             Kind::Filters => "list of filters",
             Kind::Path => "path",
+            Kind::Name => "name",
             Kind::Proxy => "word, or URL",
         }
     }

@@ -205,12 +205,12 @@ impl Setting for Option<Ipv4Addr> {
     }
 }
 
-/// A proxy.
+/// A proxy or, if its length has limits, a name.
 impl Setting for Option<String> {
     const LIMITS: Limits = Limits::None;
 
-    fn kind(_: &Limits) -> Kind {
-        Kind::Proxy
+    fn kind(limits: &Limits) -> Kind {
+        if matches!(limits, Limits::Count(..)) { Kind::Name } else { Kind::Proxy }
     }
 
     fn read(text: &str, _: &Limits) -> Result<Self, String> {
@@ -221,7 +221,11 @@ impl Setting for Option<String> {
         self.as_deref().unwrap_or(DEFAULT).to_owned()
     }
 
-    fn check(&self, _: &Limits) -> Result<(), String> {
+    fn check(&self, limits: &Limits) -> Result<(), String> {
+        if let Limits::Count(least, most) = *limits {
+            return self.as_deref().map_or(Ok(()), |name| check_name(name, least, most));
+        }
+
         match self.as_deref() {
             // No passwords, since programs print their options.
             Some(text) if text.contains('@') => {
@@ -233,6 +237,17 @@ impl Setting for Option<String> {
             _ => Ok(()),
         }
     }
+}
+
+fn check_name(name: &str, least: u64, most: u64) -> Result<(), String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if !(least..=most).contains(&(name.len() as u64)) || !name.bytes().all(is_allowed) {
+        return Err(bad(name, format_args!("{least} to {most} of a-z, A-Z, 0-9, \"-\", \"_\" and \".\" are needed")));
+    }
+    if name.eq_ignore_ascii_case(DEFAULT) {
+        return Err(bad(name, "which is a reserved word"));
+    }
+    Ok(())
 }
 
 /// A file or a folder.

@@ -106,7 +106,7 @@ impl Node {
     }
 
     /// Suspends the node, for an application that goes to the background. Until [`Node::resume`] it has no socket, sets no timer,
-    /// and holds no lock on its logs or its `state_dir`, so another process may use them. Its neighbors are told.
+    /// and holds no lock on its `dir`, its logs or its `state_dir`, so another process may use them. Its neighbors are told.
     ///
     /// Handles and subscribers stay valid, and topics can be joined and closed. Broadcasts and requests wait for the node to resume, and
     /// fail with `TIMEOUT` after their usual time: then nothing was sent. Subscribers with a cursor wait, too, for what is not in
@@ -123,8 +123,9 @@ impl Node {
     /// its records again, and the sockets check the network as after [`Node::network_changed`]. On an active node, it does the same
     /// as [`Node::network_changed`].
     ///
-    /// A node that cannot bind its sockets again stays suspended, and tries again with backoff. If another process has a topic's
-    /// log, broadcasts on that topic fail with `SYSTEM` until it lets go. Then the topic handles what that process has written.
+    /// A node that cannot bind its sockets again stays suspended, and tries again with backoff. So does a node on whose `dir` another
+    /// node runs. If another process has a topic's log,
+    /// broadcasts on that topic fail with `SYSTEM` until it lets go. Then the topic handles what that process has written.
     pub async fn resume(&self) {
         self.inner.want(Mode::Active).await;
     }
@@ -275,6 +276,8 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
                 tracing::warn!(target: "dtt::node", %error, "the node stays suspended, and tries again");
                 Some(timers::REBIND_BACKOFF.first)
             }
+            // The other process, such as an app's extension, may end at any moment, and asking for a lock costs little.
+            Err(error) if error.is_log_locked() => backoff,
             Err(error) => {
                 tracing::debug!(target: "dtt::node", %error, "resuming failed again");
                 backoff.map(|backoff| timers::REBIND_BACKOFF.after(backoff))
@@ -386,6 +389,7 @@ impl Inner {
                 let _ = task::spawn(async move { to_save.save().await }).await;
                 state.close();
             }
+            self.unlock_folder();
         };
 
         let (sockets, ()) = tokio::join!(close_sockets, unlock);
@@ -393,8 +397,18 @@ impl Inner {
         sockets
     }
 
+    fn unlock_folder(&self) {
+        if let Some(folder) = &self.folder {
+            folder.unlock();
+        }
+    }
+
     async fn resume(&self, sockets: &[SocketAddr]) -> Result<()> {
-        self.renewal.resume(sockets, &self.token).await?;
+        // Before the sockets, since the node that has the folder probably has this node's key too.
+        if let Some(folder) = &self.folder {
+            folder.lock().await?;
+        }
+        self.renewal.resume(sockets, &self.token).await.inspect_err(|_| self.unlock_folder())?;
         self.gossip.peers().clear_all_backoffs();
         if let Some(state) = self.state.clone() {
             let closes = self.token.clone();

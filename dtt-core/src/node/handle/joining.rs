@@ -42,8 +42,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// - `InvalidArgument`: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
-    ///   as when another process has it ([`Error::is_log_locked`]).
+    /// - `InvalidArgument`: an option is invalid, the topic is open with another rotation or `log.reader`, or the log
+    ///   cannot be opened, as when another process has it ([`Error::is_log_locked`]).
     /// - `Timeout`: no neighbor came within the timeout.
     /// - `System`: no thread can be started, or the stored access list of a managed topic is unusable.
     /// - `Closed`: the node is closed.
@@ -109,14 +109,15 @@ impl Node {
         Box::pin(self.join_keys(Arc::new(keys), name, Some(ticket), config, options)).await
     }
 
-    /// Creates a managed topic that this node owns. It needs a `secret_key` and a `log.path`. Later runs join by [`Topic::ticket`].
+    /// Creates a managed topic that this node owns. It needs a `log.path`, and a `dir` or a `secret_key`.
+    /// Later runs join by [`Topic::ticket`].
     pub async fn create_topic(&self, options: JoinOptions) -> Result<Topic> {
         self.join_ticket(&Ticket::managed(self.id()), options).await
     }
 
     /// Joins a managed topic by an invitation, and waits until its owner has admitted this node: 15 s, or [`JoinOptions::timeout`].
     ///
-    /// It needs a `secret_key`, and a `log.path` or a `state_dir`.
+    /// It needs a `dir`, or else a `secret_key` with a `log.path` or a `state_dir`.
     ///
     /// A node that is on the list uses an invitation only if that raises its role. It waits up to 5 s for the owner, and then joins in
     /// any case, with a warning if the owner is away or refuses the invitation.
@@ -133,6 +134,7 @@ impl Node {
         config: TopicConfig,
         options: JoinOptions,
     ) -> Result<Topic> {
+        config.check_reader(keys.protocol())?;
         let deadline = Instant::now() + config.log().lock_wait();
         let topic = loop {
             match self.open(keys.clone(), name.clone(), config.clone(), &options).await {
@@ -193,6 +195,7 @@ impl Node {
         let mut open = list.iter().filter_map(WeakTopic::upgrade).filter(|topic| !topic.is_closing()).peekable();
         let is_open = open.peek().is_some();
         if let Some(topic) = open.find(|topic| topic.keys().same(&*keys)).and_then(|topic| topic.another()) {
+            topic.ensure_reader(&config)?;
             return Ok(topic);
         }
         if keys.protocol() == Protocol::V2 && is_open {
@@ -287,6 +290,9 @@ impl Node {
         let config = if config.delivery().publish_only() { options.leaf_options.over(config) } else { config };
         config.check_role()?;
         platform::check_topic(&config)?;
-        Ok(config)
+        Ok(match &self.inner.folder {
+            Some(folder) => folder.place_log(config),
+            None => config,
+        })
     }
 }

@@ -21,6 +21,7 @@ fn other(row: &Row) -> String {
         (Kind::Sockets, _) => "127.0.0.1:7,[::1]:8".to_owned(),
         (Kind::Proxy, _) => "http://proxy.example:3128".to_owned(),
         (Kind::Path, _) => "/tmp/dtt".to_owned(),
+        (Kind::Name, _) => "Printer-2.b_c".to_owned(),
         (kind, limits) => panic!("{}: a test is missing for {kind:?} with {limits:?}", row.key),
     }
 }
@@ -53,6 +54,7 @@ fn wrong(row: &Row) -> Vec<&'static str> {
         Kind::Filters => vec!["", "a,,b", "a+", "#/a", "a ", "a,none", "disabled"],
         Kind::Sockets => vec!["127.0.0.1", "127.0.0.1:1,127.0.0.1:2", "here", ""],
         Kind::Path => vec![""],
+        Kind::Name => vec!["", "two words", "a/b", "dr\u{fc}cker", "Default", "x".repeat(65).leak()],
         Kind::Proxy => vec!["", "proxy.example:3128", "socks5://proxy.example", "http://ann:sesame@proxy.example"],
     }
 }

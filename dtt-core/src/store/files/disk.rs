@@ -58,7 +58,7 @@ fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>
     // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
     #[cfg(unix)]
     if file.metadata()?.len() == 0 {
-        sync_directory(path)?;
+        files::sync_directory(path)?;
     }
     Ok(Some(Box::new(OpenFile::lockable(file)?)))
 }
@@ -180,7 +180,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     changed(to);
     #[cfg(unix)]
-    sync_directory(to)?;
+    files::sync_directory(to)?;
     Ok(())
 }
 
@@ -223,17 +223,6 @@ fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-/// Makes a new file's name survive a loss of power. Syncing the file does not.
-#[cfg(unix)]
-fn sync_directory(file: &Path) -> io::Result<()> {
-    let sync = |folder: File| files::or_fsync(folder.sync_all(), || files::fsync(&folder));
-    match file.canonicalize().and_then(|file| sync(File::open(file.parent().unwrap_or(&file))?)) {
-        // The directory may be unreadable, and some file systems cannot sync one.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied || files::is_unsupported(&error) => Ok(()),
-        synced => synced,
-    }
-}
-
 /// Opens a file beside a database, whose lock covers it.
 pub(crate) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     #[cfg(feature = "simulation")]
@@ -251,7 +240,7 @@ pub(crate) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     }
     let file = open(path)?;
     #[cfg(unix)]
-    sync_directory(path)?;
+    files::sync_directory(path)?;
     Ok(file)
 }
 

@@ -39,6 +39,9 @@ pub(crate) const ORIGIN: &[u8] = b"origin";
 pub(crate) const FILE_ROWS: [&[u8]; 3] = [FORMAT, HEAD, ORIGIN];
 /// The key of a keeper's limits in [`METADATA`]. Unlike the rows above, a backup has this one.
 pub(crate) const LIMITS: &[u8] = b"limits";
+/// With topic ‖ name of a reader, the key of that reader's sealed position in [`METADATA`]. It does not begin with the topic, so it
+/// outlasts [`delete`], and the reader learns that its log is another one.
+pub(crate) const READER: &[u8] = b"reader";
 
 pub(crate) mod format {
     pub(crate) const CLOSED: u8 = 2;

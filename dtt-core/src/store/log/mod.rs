@@ -14,6 +14,7 @@ mod migration;
 mod oldest_first;
 mod opening;
 mod partial;
+mod position;
 mod reading;
 mod records;
 mod recovery;

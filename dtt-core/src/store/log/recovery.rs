@@ -9,6 +9,7 @@ use super::{
     cursors::Runs,
     journal::{self, Journal, Journaled},
     migration,
+    position::Position,
     topic_log::{Log, Progress, State, Status},
 };
 use crate::{
@@ -56,6 +57,7 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
 
     let log = Arc::new(Log {
         work: file.work(),
+        position: config.reader().as_ref().map(|reader| Position::new(reader, &key)),
         file,
         key,
         keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
@@ -76,6 +78,7 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
     let recovery = Recovery { log: &log };
     let (state, index) = log.file.with_rebuild(|tables| recovery.load(tables))?;
     *log.lock() = state;
+    log.file.with_rebuild(|tables| log.load_position(tables))?;
     let lagged_at = log.lock().progress.lagged_at;
     log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
     recovery.replay()?;
@@ -97,7 +100,7 @@ impl Recovery<'_> {
         let log = self.log;
         log.file.reopen(&log.key)?;
         log.file
-            .with_rebuild(|tables| self.reload(tables))
+            .with_rebuild(|tables| self.reload(tables).and_then(|()| log.load_position(tables)))
             .and_then(|()| self.replay())
             .inspect_err(|_| log.file.release())?;
         log.lock().was_reopened = true;

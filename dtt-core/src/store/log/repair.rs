@@ -157,7 +157,8 @@ impl Repair<'_> {
         Ok(())
     }
 
-    /// An open topic has its index, values and named records in memory. So it loses none, and needs nothing that the rebuild has salvaged.
+    /// An open topic has its index, values, named records and reader's position in memory.
+    /// So it loses none, and needs nothing that the rebuild has salvaged.
     fn restore_from_memory(&self) -> Result<()> {
         let Self { log, tables } = self;
         log.records().restore(tables)?;
@@ -166,6 +167,7 @@ impl Repair<'_> {
         log.journal.lock().unpoisoned().named = tables.journal_id(&log.file.topic)?;
         log.lock().values.rewrite();
         self.commit_index()?;
+        log.restore_position(tables)?;
         log.lock().salvaged = tables.rows(Kind::Salvage, &[&log.file.topic])?.into_iter().map(|(key, _)| key).collect();
         Ok(())
     }

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use super::{
     cursors::Runs,
     journal::Journal,
+    position::Position,
     retention::{Retention, Time},
     value_index::ValueIndex,
 };
@@ -62,6 +63,8 @@ pub(crate) struct Log {
     pub(crate) size: u64,
     /// The option `log.outbox`.
     pub(super) is_outbox: bool,
+    /// The option `log.reader`.
+    pub(super) position: Option<Position>,
     pub(crate) clock: MessageClock,
     /// Held for a step of the writer, and locked before all else.
     pub(super) step: Mutex<()>,

@@ -112,7 +112,11 @@ impl Topic {
         values.check_filter(&filter)?;
         let _call = self.inner.parts.discovery.begin_call();
         let caught_up = timeout(limit, Box::pin(self.while_open(values.catch_up(&filter)))).await;
-        caught_up.unwrap_or(Err(Error::Timeout { what: "values", after: limit }))?;
+        let what = match self.is_joined() {
+            true => "values",
+            false => "values: this node has no neighbor; local_values returns what the node has, and does not wait",
+        };
+        caught_up.unwrap_or(Err(Error::Timeout { what, after: limit }))?;
         Ok(values.matching(&filter))
     }
 

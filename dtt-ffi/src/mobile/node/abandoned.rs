@@ -1,11 +1,12 @@
 //! Nodes that the app no longer refers to, and that only their request handlers keep running.
 //!
 //! Such a node may be a service, which has to go on answering. Or it is left over from a session that the app has ended by releasing its
-//! objects. The app shows the difference when it gives the same key, port or log to another node. The abandoned one then makes way.
+//! objects. The app shows the difference when it gives the same key, port, folder or log to another node. The abandoned one then makes way.
 
 use std::{
     convert::Infallible,
     net::SocketAddr,
+    path::{Path, PathBuf},
     sync::{Arc, LazyLock, Weak},
 };
 
@@ -37,8 +38,9 @@ pub(super) struct Claim {
     /// The address of the node that joins. A handler can join through a weak reference, although its node counts as abandoned.
     pub(super) joining: Option<usize>,
     pub(super) sockets: Vec<SocketAddr>,
+    pub(super) dir: Option<PathBuf>,
     /// Several topics can share a file, so a log is a path and a topic.
-    pub(super) log: Option<(String, FindTopicId)>,
+    pub(super) log: Option<(PathBuf, FindTopicId)>,
 }
 
 impl Claim {
@@ -70,7 +72,7 @@ impl Claim {
                 continue;
             }
 
-            if self.needs_key_or_port_of(&node) {
+            if self.collides_with(&node) {
                 node.clone().begin_close();
                 node.release().await;
             } else if let Some(topic) = self.topic_with_same_log(&node).await {
@@ -80,10 +82,12 @@ impl Claim {
         }
     }
 
-    fn needs_key_or_port_of(&self, node: &RawNode) -> bool {
+    fn collides_with(&self, node: &RawNode) -> bool {
         let needs_key = self.node.as_ref() == Some(&node.id);
         let needs_port = self.sockets.iter().any(|ours| node.sockets.iter().any(|theirs| collide(ours, theirs)));
-        needs_key || needs_port
+        let needs_dir =
+            self.dir.as_ref().zip(node.dir.as_ref()).is_some_and(|(ours, theirs)| is_same_file(ours, theirs));
+        needs_key || needs_port || needs_dir
     }
 
     async fn topic_with_same_log(&self, node: &RawNode) -> Option<Arc<RawTopic>> {
@@ -114,7 +118,7 @@ fn collide(one: &SocketAddr, other: &SocketAddr) -> bool {
     is_same_port && is_same_interface
 }
 
-fn is_same_file(one: &str, other: &str) -> bool {
+fn is_same_file(one: &Path, other: &Path) -> bool {
     match (std::fs::canonicalize(one), std::fs::canonicalize(other)) {
         (Ok(one), Ok(other)) => one == other,
         _ => one == other,

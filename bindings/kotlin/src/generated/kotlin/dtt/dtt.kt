@@ -922,6 +922,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_close(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_commit(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_confirm(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_cursor_before(
@@ -1204,6 +1206,8 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawtopic_broadcast_neighbors(`ptr`: Long,`content`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_close(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_commit(`ptr`: Long,`cursor`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_confirm(`ptr`: Long,`message`: RustBuffer.ByValue,`stores`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1724,10 +1728,13 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 26616) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_commit() and 0xFFFF) != 1698) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_confirm() and 0xFFFF) != 64857) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 57356) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 1512) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_delete_log() and 0xFFFF) != 30479) {
@@ -6675,12 +6682,17 @@ public interface RawTopicInterface {
     suspend fun `close`(`cancel`: RawCancel?)
 
     /**
+     * Saves the position of the topic's reader.
+     */
+    suspend fun `commit`(`cursor`: kotlin.ULong?, `cancel`: RawCancel?)
+
+    /**
      * Waits until so many other members have stored a message of this node, but no longer than the limit.
      */
     suspend fun `confirm`(`message`: MessageId, `stores`: kotlin.Long, `limit`: Millis, `cancel`: RawCancel?)
 
     /**
-     * The cursor behind which the last messages of the topic's log stand.
+     * The cursor that precedes the last `count` messages of the topic's log.
      */
     fun `cursorBefore`(`count`: kotlin.ULong): kotlin.ULong
 
@@ -7332,6 +7344,33 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
+     * Saves the position of the topic's reader.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `commit`(`cursor`: kotlin.ULong?, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_commit(
+                uniffiHandle,
+
+        FfiConverterOptionalULong.lower(`cursor`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
      * Waits until so many other members have stored a message of this node, but no longer than the limit.
      */
     @Throws(RawException::class)
@@ -7361,7 +7400,7 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * The cursor behind which the last messages of the topic's log stand.
+     * The cursor that precedes the last `count` messages of the topic's log.
      */
     @Throws(RawException::class)override fun `cursorBefore`(`count`: kotlin.ULong): kotlin.ULong {
             return FfiConverterULong.lift(
@@ -9644,7 +9683,8 @@ public object FfiConverterTypeFirstNeighbors: FfiConverterRustBuffer<FirstNeighb
 data class LogConfig (
     /**
      * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
-     * neither messages nor authors. By default, the topic has no log.
+     * neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
+     * topic has no log.
      */
     val `path`: kotlin.String? = null
     ,
@@ -9661,8 +9701,8 @@ data class LogConfig (
     val `size`: kotlin.UInt? = null
     ,
     /**
-     * How long a join waits for another process that has the log open, such as the worker that this one replaces.
-     * Default: 0s.
+     * How long a join waits for another process that has the log open, such as the worker that this one replaces. A
+     * node that starts waits as long for its `dir`. Default: 0s.
      */
     val `lockWait`: Millis? = null
     ,
@@ -9672,6 +9712,13 @@ data class LogConfig (
      * without a log. Default: false. Since 0.1.8.
      */
     val `outbox`: kotlin.Boolean? = null
+    ,
+    /**
+     * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
+     * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
+     * messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+     */
+    val `reader`: kotlin.String? = null
 
 ){
 
@@ -9697,6 +9744,8 @@ data class LogConfig (
         fun lockWait(value: java.time.Duration): Builder = apply { record = record.copy(lockWait = value.toKotlinDuration()) }
         /** See [LogConfig.outbox]. */
         fun outbox(value: kotlin.Boolean): Builder = apply { record = record.copy(outbox = value) }
+        /** See [LogConfig.reader]. */
+        fun reader(value: kotlin.String): Builder = apply { record = record.copy(reader = value) }
 
         /** The options. */
         fun build(): LogConfig = record
@@ -9719,6 +9768,7 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalUInt.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalString.read(buf),
         )
     }
 
@@ -9727,7 +9777,8 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalTypeMillis.allocationSize(value.`keep`) +
             FfiConverterOptionalUInt.allocationSize(value.`size`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`lockWait`) +
-            FfiConverterOptionalBoolean.allocationSize(value.`outbox`)
+            FfiConverterOptionalBoolean.allocationSize(value.`outbox`) +
+            FfiConverterOptionalString.allocationSize(value.`reader`)
     )
 
     override fun write(value: LogConfig, buf: ByteBuffer) {
@@ -9736,6 +9787,7 @@ public object FfiConverterTypeLogConfig: FfiConverterRustBuffer<LogConfig> {
             FfiConverterOptionalUInt.write(value.`size`, buf)
             FfiConverterOptionalTypeMillis.write(value.`lockWait`, buf)
             FfiConverterOptionalBoolean.write(value.`outbox`, buf)
+            FfiConverterOptionalString.write(value.`reader`, buf)
     }
 }
 
@@ -10185,7 +10237,7 @@ public object FfiConverterTypeNodeAddress: FfiConverterRustBuffer<NodeAddress> {
  */
 data class NodeConfig (
     /**
-     * The node's secret key, which makes its id. Default: a new one.
+     * The node's secret key, which makes its id. Default: the one in `dir`, or else a new one.
      */
     val `secretKey`: RawSecretKey? = null
     ,
@@ -10203,8 +10255,8 @@ data class NodeConfig (
     ,
     /**
      * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
-     * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
-     * default, nothing is saved.
+     * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
+     * it is `state` in `dir`. Without either option, nothing is saved.
      */
     val `stateDir`: kotlin.String? = null
     ,
@@ -10287,6 +10339,13 @@ data class NodeConfig (
      * Default: true. Since 0.1.11.
      */
     val `pinPaths`: kotlin.Boolean? = null
+    ,
+    /**
+     * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
+     * those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
+     * By default, the node has no folder. Since 0.1.12.
+     */
+    val `dir`: kotlin.String? = null
 
 ){
 
@@ -10340,6 +10399,8 @@ data class NodeConfig (
         fun neighbors(value: Long): Builder = apply { record = record.copy(neighbors = value.toUInt("neighbors")) }
         /** See [NodeConfig.pinPaths]. */
         fun pinPaths(value: kotlin.Boolean): Builder = apply { record = record.copy(pinPaths = value) }
+        /** See [NodeConfig.dir]. */
+        fun dir(value: kotlin.String): Builder = apply { record = record.copy(dir = value) }
 
         /** The options. */
         fun build(): NodeConfig = record
@@ -10374,6 +10435,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalBoolean.read(buf),
             FfiConverterOptionalUInt.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalString.read(buf),
         )
     }
 
@@ -10394,7 +10456,8 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalBoolean.allocationSize(value.`bbr`) +
             FfiConverterOptionalBoolean.allocationSize(value.`light`) +
             FfiConverterOptionalUInt.allocationSize(value.`neighbors`) +
-            FfiConverterOptionalBoolean.allocationSize(value.`pinPaths`)
+            FfiConverterOptionalBoolean.allocationSize(value.`pinPaths`) +
+            FfiConverterOptionalString.allocationSize(value.`dir`)
     )
 
     override fun write(value: NodeConfig, buf: ByteBuffer) {
@@ -10415,6 +10478,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalBoolean.write(value.`light`, buf)
             FfiConverterOptionalUInt.write(value.`neighbors`, buf)
             FfiConverterOptionalBoolean.write(value.`pinPaths`, buf)
+            FfiConverterOptionalString.write(value.`dir`, buf)
     }
 }
 

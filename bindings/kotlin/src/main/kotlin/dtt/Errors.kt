@@ -8,7 +8,10 @@ public abstract class DttFailure internal constructor(message: String) : Excepti
     /** Whether a write of a value has happened although it has timed out. Only the confirmation of its `stores` is missing then. */
     public open val isWritten: Boolean get() = false
 
-    /** Whether a join has failed because another process has the topic's log open. The option `log.lock_wait` lets a join wait for that. */
+    /**
+     * Whether a join has failed because another process has the topic's log open, or a start because another node runs on the `dir`.
+     * The option `log.lock_wait` lets both wait for that.
+     */
     public open val isLogLocked: Boolean get() = false
 
     /** Why the call was refused, as a fixed name such as `removed` or `invitation_expired`. Later versions may have more names. */

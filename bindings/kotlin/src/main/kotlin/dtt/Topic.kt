@@ -381,7 +381,8 @@ public class Topic internal constructor(
 
     /**
      * The events as a flow. Each collection has a queue of its own, as from [subscribe]. The queue ends with the
-     * collection, so events between two collections are missed. On a closed topic, the flow is empty.
+     * collection, so events between two collections are missed, unless the topic has a `log.reader`.
+     * On a closed topic, the flow is empty.
      */
     public fun events(): Flow<Event> = flow {
         val queue = try {
@@ -403,7 +404,10 @@ public class Topic internal constructor(
      * further one begins with the present state and neighbors. This node's own broadcasts do not come back.
      *
      * A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets
-     * [Event.Lagged]. To resume after a restart, use [subscribeAfter].
+     * [Event.Lagged].
+     *
+     * With the option `log.reader`, each subscriber is instead like one of [subscribeAfter], and begins after the cursor
+     * of the last [commit]. That is how a program resumes after a restart.
      *
      * @throws DttException
      * - `CLOSED`: the topic is closed.
@@ -445,6 +449,23 @@ public class Topic internal constructor(
         Events(native { raw.storedBefore(cursor, count) }, this).use { it.toList() }
 
     /**
+     * Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+     *
+     * It returns when the position is on disk. Call it with [Message.cursor] after handling that message. Each later
+     * subscriber begins after the position, also after a crash or a loss of power. A commit covers all earlier messages,
+     * so a fast reader can commit once for many.
+     *
+     * A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. Null saves nothing: a
+     * message to the neighbors has no cursor. While the node is suspended, the call waits.
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
+     * - with `isSystem`: the log cannot be written, as on a full disk.
+     * - `CLOSED`: the topic is closed.
+     */
+    public suspend fun commit(cursor: ULong?): Unit = native { raw.commit(cursor, null) }
+
+    /**
      * Waits until all that is in the topic's log survives a loss of power.
      *
      * @throws DttException with `isSystem` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
@@ -469,7 +490,7 @@ public class Topic internal constructor(
         closeAndWait()
     }
 
-    /** The cursor behind which the last messages of the topic's log stand: for [subscribeAfter]. */
+    /** The cursor that precedes the last [count] messages of the topic's log, for [subscribeAfter]. */
     public fun cursorBefore(count: ULong): ULong = native { raw.cursorBefore(count) }
 
     /**

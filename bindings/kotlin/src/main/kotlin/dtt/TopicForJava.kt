@@ -319,6 +319,20 @@ public sealed class TopicForJava {
     public fun storedBeforeForJava(cursor: Long? = null, count: Long = 100): CompletableFuture<List<Event>> =
         future { topic.storedBefore(cursor?.toULong(), count.toULong()) }
 
+    /**
+     * Saves a cursor in the log, as the position of the reader that the option `log.reader` names.
+     *
+     * The future completes when the position is on disk. Call it with [Message.cursor] after handling that message. Each
+     * later subscriber begins after the position, also after a crash or a loss of power. See [Topic.commit] for the details.
+     *
+     * The future fails with a [DttException] for:
+     * - `INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
+     * - `isSystem`: the log cannot be written, as on a full disk.
+     * - `CLOSED`: the topic is closed.
+     */
+    @SinceKotlin("99.0") @JvmName("commit")
+    public fun commitForJava(cursor: Long?): CompletableFuture<Void?> = done { topic.commit(cursor?.toULong()) }
+
     /** Waits until all that is in the topic's log survives a loss of power. */
     @SinceKotlin("99.0") @JvmName("flush")
     public fun flushForJava(): CompletableFuture<Void?> = done { topic.flush() }
@@ -331,7 +345,7 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("deleteLog")
     public fun deleteLogForJava(): CompletableFuture<Void?> = done { topic.deleteLog() }
 
-    /** The cursor behind which the last messages of the topic's log stand. */
+    /** The cursor that precedes the last [count] messages of the topic's log. */
     @SinceKotlin("99.0") @JvmName("cursorBefore") @Throws(DttException::class)
     public fun cursorBeforeForJava(count: Long): Long = topic.cursorBefore(count.toULong()).toLong()
 

@@ -1,0 +1,184 @@
+//! The option `dir`: a folder with the node's key, its state and its logs. Only one node at a time runs on it.
+
+use std::{
+    fs::{DirBuilder, File},
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+};
+
+use iroh::SecretKey;
+
+use super::{closing, config::NodeConfig, key_file::load_key_file, timers};
+use crate::{
+    base::{
+        error::{Error, LOG_IS_LOCKED, Result},
+        files::{self, LockFile},
+        platform::HAS_FILES,
+        sync::Unpoisoned,
+        task,
+        time::{Instant, sleep},
+    },
+    config::TopicConfig,
+};
+
+/// These two names are also those of `dtt keep --dir`.
+const KEY: &str = "key";
+const STATE: &str = "state";
+/// The key's file cannot be the only lock: a node with an explicit key has none, and on Windows a locked file cannot be read.
+const LOCK: &str = "lock";
+
+#[derive(Debug)]
+pub(super) struct Folder {
+    /// Absolute, since the program may change its working directory.
+    path: PathBuf,
+    lock: Mutex<Lock>,
+}
+
+#[derive(Debug)]
+enum Lock {
+    Free,
+    Held {
+        _folder: LockFile,
+        key: Option<LockFile>,
+    },
+    /// The node has closed, so a resumption that is still under way must not lock the folder again.
+    Closed,
+}
+
+impl Folder {
+    /// Creates and locks the folder that the options name, if they name one. The options then get its key and its `state_dir`, unless
+    /// they have their own.
+    pub(super) async fn open(config: &mut NodeConfig) -> Result<Option<Arc<Self>>> {
+        let Some(given) = config.dir().clone().filter(|_| HAS_FILES) else { return Ok(None) };
+        let path = blocking(move || create(&given)).await?;
+        let folder = Arc::new(Self { path, lock: Mutex::new(Lock::Free) });
+
+        let began = Instant::now();
+        while let Err(error) = folder.lock().await {
+            let is_waiting = began.elapsed() < config.topics().log().lock_wait() || closing::may_be_restart(began);
+            if !error.is_log_locked() || !is_waiting {
+                return Err(error);
+            }
+            sleep(timers::LOCK_POLL_INTERVAL).await;
+        }
+
+        let mut completed = config.clone().into_builder();
+        if config.secret_key.is_none() {
+            let own = folder.clone();
+            completed = completed.secret_key(blocking(move || own.load_key()).await?);
+        }
+        if config.state_dir().is_none() {
+            completed = completed.state_dir(Some(folder.path.join(STATE)));
+        }
+        *config = completed.build();
+        Ok(Some(folder))
+    }
+
+    /// Puts a relative `log.path` into the folder.
+    pub(super) fn place_log(&self, config: TopicConfig) -> TopicConfig {
+        config.to_builder().log(config.log().within(&self.path)).build()
+    }
+
+    /// Fails at once if another node has the folder.
+    pub(super) async fn lock(self: &Arc<Self>) -> Result<()> {
+        let folder = self.clone();
+        blocking(move || folder.lock_now()).await
+    }
+
+    /// Lets another process use the folder while the node is suspended.
+    pub(super) fn unlock(&self) {
+        let mut lock = self.lock.lock().unpoisoned();
+        if !matches!(*lock, Lock::Closed) {
+            *lock = Lock::Free;
+        }
+    }
+
+    pub(super) fn close(&self) {
+        *self.lock.lock().unpoisoned() = Lock::Closed;
+    }
+
+    fn lock_now(&self) -> Result<()> {
+        let failed = |error| problem(&self.path, error);
+        let own = LockFile::open(&self.path.join(LOCK)).map_err(failed)?;
+        if !files::try_lock(&own.file).map_err(failed)? {
+            return Err(self.in_use());
+        }
+
+        let key = self.lock_key()?;
+        let mut lock = self.lock.lock().unpoisoned();
+        if !matches!(*lock, Lock::Closed) {
+            *lock = Lock::Held { _folder: own, key };
+        }
+        Ok(())
+    }
+
+    /// The command locks the key's file instead of the folder, except on Windows. `None` if there is no such file, or if it cannot be
+    /// locked, as on NFS.
+    fn lock_key(&self) -> Result<Option<LockFile>> {
+        if !cfg!(unix) {
+            return Ok(None);
+        }
+
+        let Ok(key) = File::open(self.path.join(KEY)).map(LockFile::of) else { return Ok(None) };
+        match files::try_lock(&key.file) {
+            Ok(true) => Ok(Some(key)),
+            Ok(false) => Err(self.in_use()),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// The folder has to be locked. A key's file that this call creates is locked too.
+    fn load_key(&self) -> Result<SecretKey> {
+        let key = load_key(&self.path)?;
+        if let Lock::Held { key: locked @ None, .. } = &mut *self.lock.lock().unpoisoned() {
+            *locked = self.lock_key()?;
+        }
+        Ok(key)
+    }
+
+    fn in_use(&self) -> Error {
+        Error::argument("dir", format!("{}: another node of this process or {LOG_IS_LOCKED}", self.path.display()))
+    }
+}
+
+/// Not for programs: the key that a node with this `dir` will have. It creates the folder and the key if they are missing, and locks
+/// nothing. Blocks.
+pub fn key_in_folder(dir: &Path) -> Result<SecretKey> {
+    load_key(&create(dir)?)
+}
+
+fn load_key(folder: &Path) -> Result<SecretKey> {
+    let path = folder.join(KEY);
+    load_key_file(&path).map_err(|error| problem(&path, error))
+}
+
+/// Returns the absolute path. Blocks.
+fn create(given: &Path) -> Result<PathBuf> {
+    let create = || {
+        let path = std::path::absolute(given)?;
+        let mut builder = DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        #[cfg(unix)]
+        let missing = Vec::from_iter(path.ancestors().take_while(|folder| !folder.exists()));
+
+        builder.recursive(true).create(&path).map_err(|error| match error.kind() {
+            ErrorKind::AlreadyExists => ErrorKind::NotADirectory.into(),
+            _ => error,
+        })?;
+        // A loss of power that took a new folder's name would take the key with it.
+        #[cfg(unix)]
+        missing.into_iter().try_for_each(files::sync_directory)?;
+        Ok(path)
+    };
+    create().map_err(|error| problem(given, error))
+}
+
+fn problem(path: &Path, error: io::Error) -> Error {
+    Error::argument("dir", format!("{}: {error}", path.display()))
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    task::blocking(work).await.ok_or_else(|| Error::Internal("the folder was not opened".into()))?
+}
