@@ -116,7 +116,9 @@ class WriteValue(_Write):
                 is_written = True
                 host.topic.values(self.key, timeout=self.wait)
         except (dtt.TimeoutError, dtt.UnsupportedError, dtt.RefusedError) as error:
-            problem = f"the key's present value cannot be looked up (--wait): {error}"
+            # The engine's advice names a call, which is of no use on a command line.
+            reason = str(error).partition("; local_values")[0]
+            problem = f"the key's present value cannot be looked up (--wait): {reason}"
             if not is_written:
                 if not self.has_log:
                     raise Failed(NOBODY, f"nothing was written, since {problem}") from None

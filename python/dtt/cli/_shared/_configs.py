@@ -28,6 +28,9 @@ BRIDGE_GAP_WAIT = 120
 #: A keeper's list of members takes its events in batches. A queue that filled up in between would slow the topic down.
 KEEPER_EVENT_CAPACITY = 65_536
 
+#: The options that the command refuses, since they would compete with its own key files and cursors.
+REPLACED_BY_FLAGS = {"dir": "--key-file, --log and --dir", "log.reader": "dtt sub --resume"}
+
 #: The commands that read or store messages. Any other one must confirm none: a publisher would take them for delivered.
 READERS = ("chat", "sub", "keep", "mqtt")
 
@@ -128,6 +131,9 @@ def texts(options: argparse.Namespace) -> dict[str, str]:
 
 def _with_options(config: dtt.NodeConfig, text: str) -> dtt.NodeConfig:
     given = _dtt.parse_options(text)
+    for key, flags in REPLACED_BY_FLAGS.items():
+        if given.get(key) is not None:
+            raise ValueError(f"{key}: this option is for programs; the command has {flags} instead")
     for key in "state_dir", "ca_file", "log.path":
         _options.warn_of_variable(str(given.get(key, "")))
     if given.get("state_dir", "") is None:

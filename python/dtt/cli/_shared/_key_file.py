@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import dtt
+from dtt import _dtt
 from dtt.cli._shared import _files, _notices, _options, _system
-
-if TYPE_CHECKING:
-    pass
 
 #: The bytes of a node's secret key.
 KEY_BYTES = 32
@@ -40,22 +36,16 @@ def existing_key(path: str) -> dtt.SecretKey:
 
 
 def _read_key(path: str) -> dtt.SecretKey:
-    """A key as this command writes it, or as hexadecimal digits."""
+    """The engine parses the key, as for the option ``dir``. The command reads the file itself, since it may be a pipe."""
     content = _system.read(path)
     if not content:
         raise ValueError("the file is empty; name a new file, and a key is made there")
-    if len(content) != KEY_BYTES:
-        digits = (_files.text(content) or "").strip()
-        if re.fullmatch(r"[0-9a-fA-F]{64}", digits) is None:
-            raise ValueError(f"{len(content)} bytes are given, {KEY_BYTES} bytes are needed, or 64 hexadecimal digits")
-        content = bytes.fromhex(digits)
-    if not any(content):
-        raise ValueError("the key is all zeros, as after a crash; restore the file, or delete it to get a new key")
-    if _is_placeholder(content):
+    found = _dtt.parse_key_file(content)
+    if _is_placeholder(found.to_bytes()):
         _notices.tell(
             f"--key-file {_files.shown(path)}: the key looks like a placeholder, so others may be able to guess it"
         )
-    return dtt.SecretKey(content)
+    return found
 
 
 def _is_placeholder(key: bytes) -> bool:
