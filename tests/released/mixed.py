@@ -516,6 +516,43 @@ def values_across(then: str, _: str) -> None:
             member.ends()
 
 
+#: Adds a message to a log. With "reader", it first prints the reader's next message, and commits it.
+POSITION = """
+import os, sys
+import dtt
+from dtt import blocking
+
+bootstrap, ticket, log, step = sys.argv[1:]
+with blocking.Node(dtt.Testnet.node_config_for(bootstrap.split(","))) as node:
+    topic = node.join(dtt.Ticket(ticket), log=log, **({"options": "log.reader=printer"} if "reader" in step else {}))
+    topic.broadcast(step.encode())
+    topic.flush()
+    if "reader" in step:
+        event = next(event for event in topic if isinstance(event, dtt.Received | dtt.Lagged | dtt.Missed))
+        topic.commit(event.cursor)
+        print(event.content.decode(), flush=True)
+    else:
+        print(*(event.content.decode() for event in topic.stored_after()), sep=",", flush=True)
+    if "killed" in step:
+        os._exit(0)
+"""
+
+
+def reader_position(then: str, bootstrap: str) -> None:
+    """A release opens a log with a reader's position whole, also after a kill, and keeps the position."""
+    import dtt
+
+    steps = [(TODAY, "reader killed"), (then, "closed"), (TODAY, "reader closed"), (then, "killed"), (TODAY, "reader")]
+    said, ticket = [step for _, step in steps], str(dtt.Ticket.create())
+    with tempfile.TemporaryDirectory() as folder:
+        for number, (version, step) in enumerate(steps):
+            command = [sys.executable, "-c", POSITION, bootstrap, ticket, f"{folder}/log", step]
+            environment = os.environ | {"PYTHONPATH": site(version)}
+            done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=PATIENCE)
+            expected = said[number // 2] if version == TODAY else ",".join(said[: number + 1])
+            assert done.stdout.strip() == expected, (version, step, done.stdout, done.stderr)
+
+
 def values_at_a_new_host(then: str, _: str) -> None:
     """The leaves of a released node without a log exchange values with the keeper that it lists, and join that keeper."""
     with tempfile.TemporaryDirectory() as folder:
@@ -804,6 +841,7 @@ def main() -> None:
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
     runs += [(values_across, ("0.1.0-5",)), (values_at_a_new_host, ("0.1.0-5",)), (behind_a_leaf, ("0.1.6",))]
     runs += [(outbox, (then,)) for then, checks in PAIRS.items() if jobs in checks]
+    runs += [(reader_position, (then,)) for then in RELEASES[RELEASES.index("0.1.6") :]]
     runs += [(expiring_proofs, tuple(then for then in PAIRS if then != "0.1.0-2"))]
     chosen = sys.argv[2:]
     if chosen in (["last"], ["earlier"]):

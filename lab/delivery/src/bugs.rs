@@ -23,10 +23,14 @@ pub(crate) enum Bug {
     LaggedReplacesMessage,
     /// After `Lagged`, a history ends before the first message that is fetched.
     LaggedEndsHistory,
+    /// `commit` returns, and the position stays where it was.
+    CommitSavesNothing,
+    /// A reader with a position begins at the end of its log.
+    ReaderStartsAtEnd,
 }
 
 impl Bug {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::DamagedLogSkipsFlush,
         Self::FullLogSkipsFlush,
         Self::SmallLogServesNothing,
@@ -36,6 +40,8 @@ impl Bug {
         Self::ValuesEvictsNeighbors,
         Self::LaggedReplacesMessage,
         Self::LaggedEndsHistory,
+        Self::CommitSavesNothing,
+        Self::ReaderStartsAtEnd,
     ];
 
     pub(crate) fn named(name: &str) -> Option<Self> {

@@ -283,6 +283,9 @@ pub(crate) struct Process {
     pub(crate) cursor: Vec<(Duration, Seen)>,
     /// The events of a steady reader. Their times say nothing about when the node had them.
     pub(crate) steady: Vec<(Duration, Seen)>,
+    /// The events of the reader that `log.reader` names, and how many of them its last finished `commit` covers.
+    pub(crate) handled: Vec<(Duration, Seen)>,
+    pub(crate) committed: usize,
     /// Its log before it met anybody, if it has read that.
     pub(crate) recovered: Option<Vec<Seen>>,
     /// When it first and last listed a member with a nick.
@@ -478,8 +481,8 @@ impl Trace {
             for (at, peer) in &process.neighbor_downs {
                 lines.push((*at, format!("{name} loses its neighbor {}", peer.fmt_short())));
             }
-            for (kind, events) in [("plain", &process.plain), ("cursor", &process.cursor), ("steady", &process.steady)]
-            {
+            let Process { plain, cursor, steady, handled, .. } = process;
+            for (kind, events) in [("plain", plain), ("cursor", cursor), ("steady", steady), ("reader", handled)] {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }
         }

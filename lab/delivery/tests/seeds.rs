@@ -123,6 +123,11 @@ pin! {
     a_team_of_sleeping_phones_keeps_the_contract: [258],
         "Teams Albums";
 
+    a_reader_resumes_after_its_commit_through_kills_power_cuts_and_restores: [29363],
+        "Commits Kill PowerCut Restore",
+        CommitSavesNothing => "was committed, and comes again",
+        ReaderStartsAtEnd => "its reader never gets it";
+
     damage_excuses_only_what_was_written_before: [6164],
         "FlippedBit",
         DamagedLogSkipsFlush => "is confirmed, and 0 connected keepers";

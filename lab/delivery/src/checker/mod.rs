@@ -11,6 +11,7 @@ mod invariance;
 mod leaves;
 mod model;
 mod order;
+mod position;
 mod progress;
 mod reach;
 mod removal;
@@ -43,6 +44,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     violations.extend(truth::check(model));
     violations.extend(progress::check_calls(model));
     violations.extend(files::check(model));
+    violations.extend(position::check(model));
     violations.extend(admission::check(model));
     violations.extend(removal::check(model));
     violations.extend(leaves::check(model));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dtt_core::{MessageId, Node, Result, SyncReport, Topic, Value};
+use dtt_core::{Events, MessageId, Node, Result, SyncReport, Topic, Value};
 use tokio::time::{sleep, timeout};
 
 use super::{Program, TICK, WAIT};
@@ -60,6 +60,17 @@ impl Program {
         let downs = topic.neighbors().into_iter().map(|peer| (self.start.elapsed(), peer));
         lock(&self.trace).processes[self.process].neighbor_downs.extend(downs);
         topic.local_values("#")
+    }
+
+    pub(super) fn subscribe_as_reader(&self, topic: &Topic) -> Events {
+        if self.bug != Some(Bug::ReaderStartsAtEnd) {
+            return topic.subscribe();
+        }
+        topic.cursor_before(0).and_then(|end| topic.subscribe_after(end)).expect("there is a log")
+    }
+
+    pub(super) async fn call_commit(&self, topic: &Topic, cursor: u64) -> Result<()> {
+        if self.bug == Some(Bug::CommitSavesNothing) { Ok(()) } else { topic.commit(cursor).await }
     }
 
     pub(super) fn plant_in_live_event(&self, seen: Seen) -> Seen {

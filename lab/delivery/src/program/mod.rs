@@ -2,6 +2,7 @@
 
 mod access;
 mod bugs;
+mod position;
 mod values;
 
 use std::{
@@ -136,7 +137,14 @@ impl Program {
         let trace::Process { reads_live, reads_log, .. } = lock(&self.trace).processes[self.process];
         let cursor = reads_log.then(|| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
         let live = (reads_live || self.member.steady_pace.is_some()).then(|| topic.subscribe().with_gaps());
-        let reading = async { tokio::join!(self.read(live), self.read_log(cursor), self.read_recovered(recovered)) };
+        let reading = async {
+            tokio::join!(
+                self.read(live),
+                self.read_log(cursor),
+                self.read_recovered(recovered),
+                self.read_and_commit(&topic)
+            )
+        };
         let watching = async { tokio::join!(self.watch(&topic, false), self.watch(&topic, true)) };
         let managing = async { tokio::join!(noting_removal, self.admit_members(&topic), self.note_lists(&topic)) };
         tokio::join!(self.note_join(&topic), managing, reading, watching, async {

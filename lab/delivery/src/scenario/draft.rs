@@ -119,6 +119,15 @@ impl Draft {
         }
     }
 
+    /// Takes no random number, so it changes no step and no other option.
+    pub(super) fn appoint_committing_readers(&mut self) {
+        let commits = self.has(Feature::Commits);
+        let readers = self.scenario.members[..self.count].iter_mut().filter(|member| member.steady_pace.is_none());
+        for log in readers.filter_map(|member| member.log.as_mut()) {
+            log.commits = commits;
+        }
+    }
+
     pub(super) fn finish(mut self) -> Scenario {
         self.steps.sort_by_key(|(at, _)| *at);
         let mut last = 0;

@@ -28,6 +28,8 @@ pub(crate) enum Feature {
     ShortKeep,
     SlowReader,
     SmallQueue,
+    /// A member has `log.reader`, and commits what it reads.
+    Commits,
     SmallCache,
     SmallMaxPayload,
     Light,
@@ -148,7 +150,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 84] = [
+const PERCENTAGES: [(Feature, u32); 85] = [
     (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
@@ -233,6 +235,7 @@ const PERCENTAGES: [(Feature, u32); 84] = [
     (AbsentKeepers, 40),
     (PassingReaders, 25),
     (LongHistory, 10),
+    (Commits, 12),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -316,7 +319,7 @@ impl Feature {
     }
 
     pub(super) fn needs_log(self) -> bool {
-        let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue);
+        let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue | Commits);
         let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal | Together);
         let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore | LostKeepers);
         is_option || is_use || is_fault || self.concerns_single_files() || self.concerns_access()

@@ -81,6 +81,7 @@ impl Scenario {
         }
         // Values come last, so that they change no other step or option of a scenario.
         values::add(&mut draft);
+        draft.appoint_committing_readers();
         draft.finish()
     }
 
@@ -204,6 +205,8 @@ pub(crate) struct Log {
     pub(crate) slow_reader: bool,
     /// Whether `event_capacity` is 2. A live subscriber could not keep up with that, so the member reads only with its cursor.
     pub(crate) small_queue: bool,
+    /// Whether it has `log.reader`. Its ordinary subscriber then reads the log and commits, so it has no live one.
+    pub(crate) commits: bool,
 }
 
 impl Member {

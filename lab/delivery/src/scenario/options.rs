@@ -48,6 +48,9 @@ impl Member {
             if let Some(keep) = log.keep {
                 set("log.keep", &show_time(keep));
             }
+            if log.commits {
+                set("log.reader", &"reader");
+            }
             if log.small_queue {
                 set("event_capacity", &2);
             }

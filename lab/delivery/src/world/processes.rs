@@ -103,7 +103,9 @@ impl World<'_> {
         }
         super::bugs::plant_in_process(self.scenario.bug, &member, &process);
         processes.push(trace::Process {
-            reads_live: subscribes && member.steady_pace.is_none() && member.log.is_none_or(|log| !log.small_queue),
+            reads_live: subscribes
+                && member.steady_pace.is_none()
+                && member.log.is_none_or(|log| !log.small_queue && !log.commits),
             reads_log: subscribes && member.log.is_some(),
             is_faulty: is_faulty || matches!(member.conduct, Conduct::Stranger | Conduct::PublishingReader),
             is_unsigned: member.begins_unsigned && is_first,

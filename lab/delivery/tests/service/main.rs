@@ -26,6 +26,7 @@ mod partitions;
 mod payloads;
 mod peers;
 mod phones;
+mod position;
 mod presence;
 mod repair;
 mod replication;
