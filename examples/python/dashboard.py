@@ -4,7 +4,7 @@ usage: dashboard.py sensor TICKET-FILE KEY      publishes each line of its input
        dashboard.py display TICKET-FILE         prints the newest value of each key, and each reading once
 
 Make a ticket, and give each program a copy in a folder of its own:     (umask 077; dtt ticket > house.ticket)
-Each program keeps its log beside the ticket. A sensor's log holds the readings until the display is back.
+Each program keeps its key and its log there. A sensor's log holds the readings until the display is back.
 """
 
 from __future__ import annotations
@@ -34,24 +34,21 @@ async def show_values(topic: dtt.Topic) -> None:
         print("now:", printable(f"{value.key} {content}"), flush=True)
 
 
-async def show_readings(topic: dtt.Topic, saved: Path) -> None:
-    cursor = int(saved.read_text()) if saved.exists() else None
-    async for event in topic.events(after=cursor):
+async def show_readings(topic: dtt.Topic) -> None:
+    async for event in topic:
         if isinstance(event, dtt.Received):
             print("reading:", printable(event.content.decode(errors="replace")), flush=True)
-            # A rename leaves the old cursor or the new one, even if the program is killed meanwhile.
-            draft = saved.with_suffix(".new")
-            draft.write_text(str(event.cursor))
-            draft.replace(saved)
+            await topic.commit(event.cursor)
         elif isinstance(event, dtt.Missed | dtt.Lagged):
             print("some readings are missing", flush=True)
 
 
 async def main(file: Path, key: str | None) -> None:
     ticket = dtt.Ticket(file.read_text())
-    async with dtt.Node(node_config()) as node, node.join(ticket, log=file.with_suffix(".log")) as topic:
+    async with dtt.Node(node_config(), dir=file.parent) as node:
+        topic = await node.join(ticket, log=f"{file.stem}.log", options="log.reader=display")
         if key is None:
-            await asyncio.gather(show_values(topic), show_readings(topic, file.with_suffix(".cursor")))
+            await asyncio.gather(show_values(topic), show_readings(topic))
         else:
             await sensor(topic, key)
 

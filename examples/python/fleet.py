@@ -33,14 +33,6 @@ def save(file: Path, content: bytes) -> None:
     draft.replace(file)
 
 
-def stored_key(folder: Path) -> dtt.SecretKey:
-    file = folder / "key"
-    if not file.exists():
-        folder.mkdir(parents=True, exist_ok=True)
-        save(file, dtt.SecretKey.generate().to_bytes())
-    return dtt.SecretKey(file.read_bytes())
-
-
 def first_start(folder: Path) -> float:
     file = folder / "first-start"
     if not file.exists():
@@ -62,10 +54,10 @@ async def obey(topic: dtt.Topic, line: str) -> None:
 
 async def server(folder: Path) -> None:
     file = folder / "ticket"
-    async with dtt.Node(node_config(), secret_key=stored_key(folder)) as node:
+    async with dtt.Node(node_config(), dir=folder) as node:
         if not file.exists():
             save(file, str(dtt.Ticket.managed(node.id)).encode())
-        async with node.join(dtt.Ticket(file.read_text()), log=folder / "log") as topic:
+        async with node.join(dtt.Ticket(file.read_text()), log="log") as topic:
             lines = read_lines()
             while line := await lines.get():
                 try:
@@ -76,32 +68,36 @@ async def server(folder: Path) -> None:
 
 
 async def device(folder: Path, ticket: dtt.Ticket) -> None:
-    saved = folder / "cursor"
-    cursor = int(saved.read_text()) if saved.exists() else None
-    node = dtt.Node(node_config(), secret_key=stored_key(folder))
-    since = first_start(folder)
-    async with node, node.join(ticket, log=folder / "log") as topic:
-        async for event in topic.events(after=cursor):
+    async with dtt.Node(node_config(), dir=folder) as node:
+        since = first_start(folder)
+        topic = await node.join(ticket, log="log", options="log.reader=device")
+        # An earlier version of this program kept its cursor in a file.
+        if (saved := folder / "cursor").exists():
+            await topic.commit(int(saved.read_text()))
+            saved.unlink()
+
+        async for event in topic:
             if isinstance(event, dtt.Received):
                 # A new log fetches all old messages, and a new device must not run last month's "factory reset".
                 if event.sent_at is not None and event.sent_at.timestamp() < since:
                     print("skipped a command from before the first start", flush=True)
                 else:
                     print("command:", printable(event.content.decode(errors="replace")), flush=True)
-                save(saved, str(event.cursor).encode())
+                with contextlib.suppress(dtt.ClosedError):
+                    await topic.commit(event.cursor)
             elif isinstance(event, dtt.Missed | dtt.Lagged):
                 print("some commands are missing", flush=True)
     sys.exit("the topic has closed: this device was removed")
 
 
 if __name__ == "__main__":
-    os.umask(0o077)  # The key and the ticket are secrets.
+    os.umask(0o077)  # The ticket is a secret.
     with contextlib.suppress(KeyboardInterrupt):
         match sys.argv[1:]:
             case ["server", folder]:
                 asyncio.run(server(Path(folder)))
             case ["id", folder]:
-                print(stored_key(Path(folder)).id)
+                print(dtt.Node(dir=folder).id)
             case ["device", folder, file]:
                 asyncio.run(device(Path(folder), dtt.Ticket(Path(file).read_text())))
             case _:

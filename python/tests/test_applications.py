@@ -302,9 +302,9 @@ def test_a_dashboard_gets_the_readings_from_while_it_was_off(
     sensors, displays = folder(tmp_path, "sensor", ticket), folder(tmp_path, "display", ticket)
     sensor = start("dashboard.py", "sensor", sensors, "kitchen/temp")
     display = start("dashboard.py", "display", displays)
-    sensor.type("20")
+    # The display prints a reading only after it has committed the one before.
+    sensor.type("19", "20")
     display.until("reading: kitchen/temp 20")
-    eventually(displays.with_suffix(".cursor").exists, "the display saves its cursor")
     assert (display.end(ctrl_c), sensor.end(end_of_input)) == (0, 0)
     # The sensor starts while it is alone, and is killed before anybody has its readings.
     sensor = start("dashboard.py", "sensor", sensors, "kitchen/temp")
@@ -318,7 +318,8 @@ def test_a_dashboard_gets_the_readings_from_while_it_was_off(
         display.until("")
     assert display.end(ctrl_c) == 0
     readings = [line for line in display.printed if not line.startswith("now: ")]
-    assert readings == ["reading: kitchen/temp 21", "reading: kitchen/temp 22"]
+    expected = [f"reading: kitchen/temp {reading}" for reading in (20, 21, 22)]
+    assert readings in (expected[1:], expected), "Ctrl-C may have come before the commit of 20"
 
 
 def test_a_report_succeeds_only_if_a_keeper_has_it(
@@ -346,15 +347,14 @@ def test_a_fleet_gets_its_commands_and_a_stolen_device_does_not(start: Callable[
     kept, stolen = (start("fleet.py", "device", tmp_path / name, file) for name in ids)
     kept.until("skipped a command")
     stolen.until("skipped a command")
-    cursor = tmp_path / "kept/cursor"
-    eventually(cursor.exists, "the device saves its cursor")
-    skipped = cursor.read_text()
 
     server.type("one")
     kept.until("command: one")
     stolen.until("command: one")
     assert "command: factory reset" not in kept.printed
-    eventually(lambda: cursor.read_text() != skipped, "the device saves its cursor")
+    # The device prints a command only after it has committed the one before.
+    server.type("harmless")
+    kept.until("command: harmless")
     assert kept.end(ctrl_c) == 0
 
     server.type(f"/remove {ids['stolen']}", "two")
@@ -363,7 +363,8 @@ def test_a_fleet_gets_its_commands_and_a_stolen_device_does_not(start: Callable[
     assert stolen.end(end_of_input) == 1
     assert "command: two" not in stolen.printed
     kept = start("fleet.py", "device", tmp_path / "kept", file)
-    assert kept.until("command: ") == "command: two"
+    kept.until("command: two")
+    assert kept.printed in (["command: two"], ["command: harmless", "command: two"])
 
 
 def test_persian_and_joined_emoji_are_shown_as_they_are() -> None:

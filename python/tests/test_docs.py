@@ -54,7 +54,7 @@ def partners(source: str) -> set[str]:
 
 def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
     """What runs on the public network runs here on the testnet."""
-    source = re.sub(r"\b(dtt|blocking)\.Node\((?=\)|secret_key)", r"\1.Node(NODE, ", source).replace("…", "...")
+    source = re.sub(r"\b(dtt|blocking)\.Node\((?=\)|secret_key|dir=)", r"\1.Node(NODE, ", source).replace("…", "...")
     program = HEAD.format(testnet.bootstrap) + source
     settings = {"SECRET": "our secret", "NEW_SECRET": "our new secret", "DTT_BOOTSTRAP": ",".join(testnet.bootstrap)}
     return subprocess.Popen(

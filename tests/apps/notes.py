@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 #: Seconds after which the test counts as hanging.
 PATIENCE = 600
@@ -20,6 +21,7 @@ class Process:
     def __init__(self, stack: ExitStack, command: list[str]) -> None:
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         stack.callback(self.kill)
+        self.folder = command[-1]
         self.lines: list[str] = []
         self.first_line = self.read()
 
@@ -52,9 +54,13 @@ def main(stack: ExitStack, testnet: str, folder: str, *command: str) -> None:
     def start(name: str) -> Process:
         return Process(stack, [*command, f"{folder}/{name}"])
 
+    def identities_of(*programs: Process) -> list[tuple[str, bytes]]:
+        """The first line has the node's id, except in C."""
+        return [(program.first_line, Path(program.folder, "key").read_bytes()) for program in programs]
+
     ada, bob = start("ada"), start("bob")
-    ids = (ada.first_line, bob.first_line)
-    assert ids[0] != ids[1]
+    identities = identities_of(ada, bob)
+    assert identities[0] != identities[1]
     for note in ("one", "two"):
         ada.enter(note)
         bob.expect(f"note: {note}")
@@ -66,9 +72,9 @@ def main(stack: ExitStack, testnet: str, folder: str, *command: str) -> None:
     ada.kill()
 
     ada, bob = start("ada"), start("bob")
-    assert (ada.first_line, bob.first_line) == ids, "a key has changed"
+    assert identities_of(ada, bob) == identities, "a key has changed"
     bob.expect("note: three")
-    # Bob may have been killed before he saved the cursor of "two".
+    # Bob may have been killed before he committed "two".
     assert "note: one" not in bob.lines, "the program has not resumed from its cursor"
 
     bob.enter("four")

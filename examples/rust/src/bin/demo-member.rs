@@ -5,7 +5,7 @@
 //! It publishes each line of its input, and ends when that ends. It prints `heard NAME: TEXT` for each message of another member,
 //! and one line for the result of its first search: `found` or `alone`.
 
-use std::{fs, io::ErrorKind, path::Path, process::ExitCode, time::Duration};
+use std::{path::Path, process::ExitCode, time::Duration};
 
 use anyhow::Result;
 use dtt_core::{Event, JoinOptions, LogConfig, Node, Testnet, Topic, TopicConfig, parse};
@@ -22,14 +22,13 @@ async fn member() -> Result<()> {
     let [folder, name, topic, bootstrap] = arguments(usage)?;
     let secret = std::env::var("DTT_DEMO_SECRET").map_err(|_| Usage(usage))?;
     let bootstrap = parse::bootstrap_list(&bootstrap)?;
-    let log_file = Path::new(&folder).join(format!("{name}.log"));
-    let cursor_file = log_file.with_extension("cursor");
 
-    let log = LogConfig::builder().path(Some(log_file)).build();
+    let log = LogConfig::builder().path(Some("messages".into())).reader(Some("demo".into())).build();
     let config = TopicConfig::builder().dht_config(Testnet::dht_config_for(&bootstrap)).log(log).build();
-    let node = Node::spawn(Testnet::node_config_for(&bootstrap).build()).await?;
+    let node =
+        Node::spawn(Testnet::node_config_for(&bootstrap).dir(Some(Path::new(&folder).join(&name))).build()).await?;
     let topic = node.join(topic, secret, JoinOptions::default().config(config)).await?;
-    let mut events = topic.subscribe_after(load_cursor(&cursor_file)?)?;
+    let mut events = topic.subscribe();
     println!("{}", first_search(&topic).await);
 
     let prefix = format!("{name}: ");
@@ -42,10 +41,8 @@ async fn member() -> Result<()> {
             },
             event = events.next() => match event {
                 Some(Event::Received(message)) => {
-                    // The demo may kill this process as soon as it has read the line, so the cursor comes first.
-                    if let Some(cursor) = message.cursor {
-                        save_cursor(&cursor_file, cursor)?;
-                    }
+                    // The demo may kill this process as soon as it has read the line, so the commit comes first.
+                    topic.commit(message.cursor).await?;
 
                     let text = String::from_utf8_lossy(&message.content);
                     if !text.starts_with(&prefix) {
@@ -75,20 +72,4 @@ async fn first_search(topic: &Topic) -> &'static str {
 
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-}
-
-fn load_cursor(file: &Path) -> Result<u64> {
-    match fs::read_to_string(file) {
-        Ok(text) => Ok(text.parse()?),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// With a rename, a kill leaves either the old cursor or the new one.
-fn save_cursor(file: &Path, cursor: u64) -> Result<()> {
-    let new = file.with_extension("new");
-    fs::write(&new, cursor.to_string())?;
-    fs::rename(new, file)?;
-    Ok(())
 }

@@ -290,11 +290,10 @@ public struct TeamError: LocalizedError {
     private func connect(key: SecretKey, ticket: Ticket, prepare: @MainActor @Sendable (Topic) async throws -> Void) async throws {
         var config = config
         config.secretKey = key
-        config = try config.withPaths(stateDir: folder.appendingPathComponent("state"))
+        config = try config.withPaths(dir: folder)
         let node = try await Node(config)
         do {
-            let log = try LogConfig(path: folder.appendingPathComponent("team.log"))
-            let topic = try await node.join(ticket, config: TopicConfig(log: log))
+            let topic = try await node.join(ticket, config: TopicConfig(log: LogConfig(path: "team.log")))
             var opened = TeamState(.member)
             opened.me = node.id
             opened.confirmed = confirmed.load()

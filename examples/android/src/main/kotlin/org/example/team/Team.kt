@@ -250,9 +250,9 @@ class Team(
     }
 
     private suspend fun connect(key: SecretKey, ticket: Ticket, prepare: suspend (Topic) -> Unit = {}): Session {
-        val node = Node.spawn(config.copy(secretKey = key, stateDir = File(folder, "state").path))
+        val node = Node.spawn(config.copy(secretKey = key, dir = folder.path))
         try {
-            val topic = node.join(ticket, config = TopicConfig(log = LogConfig(path = File(folder, "team.log").path)))
+            val topic = node.join(ticket, config = TopicConfig(log = LogConfig(path = "team.log")))
             prepare(topic)
             val page = topic.storedBefore(null, PAGE.toULong())
             val opened = TeamState(Phase.MEMBER, node.id, topic.access(), confirmed = confirmed.load()).withOlder(page)
