@@ -59,7 +59,7 @@ const MAX_SESSIONS: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 
 /// An endpoint, the gossip layer on it, and the DHT: everything that topics run on. Cheap to clone.
 ///
-/// Its topics keep the node alive. When the last handle is dropped, the node closes in the background;
+/// Its open topics keep the node alive. When the last handle is dropped, the node closes in the background;
 /// [`Node::close`] waits for that.
 ///
 /// ```no_run
