@@ -44,11 +44,12 @@ pub(crate) fn hidden_route() {
         let begin = Instant::now();
         swarm.peer(1).ask("network-changed").unwrap();
         let took = exchange(&mut swarm, LIMIT).map(|_| begin.elapsed());
+        assert!(took.is_some_and(|took| took < BEFORE_TIMEOUTS), "{kind:?}: {took:?}");
 
         // A notice without a change must end nothing.
         swarm.peer(1).ask("network-changed").unwrap();
         assert_eq!(swarm.peer(1).ask(&format!("slow-request {index}")).unwrap(), "Ok(4)", "{kind:?}");
-        row(&format!("a hidden default route changes: {kind:?}"), took).took_at_most(BEFORE_TIMEOUTS)
+        row(&format!("a hidden default route changes: {kind:?}"), took)
     });
 }
 
