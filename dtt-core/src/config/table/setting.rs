@@ -241,13 +241,13 @@ impl Setting for Option<String> {
 
 fn check_name(name: &str, least: u64, most: u64) -> Result<(), String> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    if !(least..=most).contains(&(name.len() as u64)) || !name.bytes().all(is_allowed) {
-        return Err(bad(name, format_args!("{least} to {most} of a-z, A-Z, 0-9, \"-\", \"_\" and \".\" are needed")));
+    let is_well_formed = (least..=most).contains(&(name.len() as u64)) && name.bytes().all(is_allowed);
+    if is_well_formed && !name.eq_ignore_ascii_case(DEFAULT) {
+        return Ok(());
     }
-    if name.eq_ignore_ascii_case(DEFAULT) {
-        return Err(bad(name, "which is a reserved word"));
-    }
-    Ok(())
+
+    let wanted = format!("{least} to {most} of a-z, A-Z, 0-9, \"-\", \"_\" and \".\" are needed");
+    Err(bad(name, format_args!("{wanted}, other than the word {DEFAULT}")))
 }
 
 /// A file or a folder.
