@@ -15,6 +15,8 @@ use futures_util::future::BoxFuture;
 use iroh::{EndpointId, TransportAddr, endpoint::LocalTransportAddr};
 use tokio::io::AsyncRead;
 
+use super::congestion::Delays;
+
 /// A connection. It closes when its last clone and its last stream are dropped.
 pub type Connection = Arc<dyn Transport>;
 /// The receiving end of a stream. Dropping it stops the sender.
@@ -54,6 +56,8 @@ pub trait Transport: Debug + Send + Sync {
     fn closed(&self) -> BoxFuture<'_, Closed>;
     /// What has gone over it so far.
     fn counters(&self) -> Counters;
+    /// The round trips of the path that it sends on. `None` if its congestion controller does not record them.
+    fn delays(&self) -> Option<Delays>;
     /// Its network paths.
     fn paths(&self) -> Vec<Path>;
     /// A handle that does not keep it open.
@@ -135,6 +139,10 @@ pub struct Counters {
     pub datagrams: u64,
     /// Stream frames in both directions.
     pub stream: u64,
+    /// Bytes of all packets received.
+    pub received_bytes: u64,
+    /// Bytes of all packets sent.
+    pub sent_bytes: u64,
 }
 
 /// A network path of a connection.

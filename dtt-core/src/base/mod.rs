@@ -10,6 +10,9 @@ pub(crate) mod backoff;
 pub(crate) mod clock;
 #[cfg(feature = "net")]
 pub(crate) mod closing;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+#[cfg_attr(not(feature = "net"), allow(dead_code))]
+pub(crate) mod congestion;
 #[cfg(feature = "net")]
 pub(crate) mod connection;
 pub(crate) mod error;
@@ -36,6 +39,8 @@ pub(crate) mod redaction;
 pub(crate) mod refusal;
 #[cfg(feature = "net")]
 pub(crate) mod routes;
+#[cfg(feature = "net")]
+pub(crate) mod silence;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;
 #[cfg(any(feature = "net", feature = "fuzzing"))]

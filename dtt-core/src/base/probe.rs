@@ -35,6 +35,7 @@ pub const RARE_PATHS: &[&str] = &[
     "session_renewed",
     "redo_replayed",
     "fell_behind",
+    "gossip_paused",
 ];
 
 pub(crate) fn limit(_name: &'static str, default: usize) -> usize {

@@ -17,6 +17,7 @@ use iroh::{EndpointAddr, EndpointId};
 
 pub use redb::{BackendError, StorageBackend};
 
+pub use super::congestion::Delays;
 pub use super::connection::{
     Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Source, Transport, WeakTransport, WriteError,
 };

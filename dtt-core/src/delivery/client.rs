@@ -1,6 +1,6 @@
 //! The calling side of replication: the tasks that watch a peer and fetch from it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -11,6 +11,7 @@ use iroh::EndpointId;
 use tokio::sync::mpsc;
 
 use super::{
+    bandwidth,
     control::HasMessage,
     gate::Gate,
     history,
@@ -22,15 +23,17 @@ use super::{
 };
 use crate::{
     base::{
+        congestion::Congestion,
         ids::{PeerId, SessionId},
         probe,
         ranges::Ranges,
-        time::{Instant, sleep, timeout, timeout_at},
+        silence::{MIN_PROGRESS, unless_silent},
+        time::{Elapsed, Instant, sleep, timeout, timeout_at},
     },
     config::MAX_PAYLOAD,
     events::Subscribers,
     peers::{Control, Handlers, Response, StreamError},
-    stats::Refusal,
+    stats::{Counter, Refusal},
     store::Begun,
     wire::v2::{
         Detached, Envelope,
@@ -44,6 +47,11 @@ const BATCH: usize = 64;
 const CONCURRENT_BATCHES: usize = 4;
 /// A partial download in more ranges is not named in a request.
 const MAX_PARTIAL_RANGES: usize = 32;
+
+/// The round trips in which QUIC repairs a loss, even if the repeated packet is lost too.
+const REPAIR_ROUND_TRIPS: u32 = 3;
+/// A connection that carries so much is not silent. Haves and probes alone stay below it.
+const BUSY_BYTES_PER_SECOND: u64 = 2000;
 
 /// What a task hands to the driver, in order.
 #[derive(Debug)]
@@ -74,6 +82,8 @@ pub(crate) struct Client {
     pub(crate) peer: EndpointId,
     pub(crate) task: TaskId,
     pub(crate) fetched: mpsc::Sender<Fetched>,
+    /// The bytes of the responses to its Wants.
+    pub(super) received: Arc<Counter>,
 }
 
 impl Client {
@@ -105,10 +115,10 @@ impl Client {
         let (mut opener, watch) = delivery.update(|replica| Opener::new(replica, *task, is_neighbor));
         let (follow_ups, queue) = mpsc::unbounded_channel();
         let send = |frame: Vec<u8>| follow_ups.send(frame.into()).or(Err(StreamError::Stopped));
-        let is_replaced = || delivery.replica().is_replaced(*task);
-        let mut response = control.call_unless_replaced(self.peer, watch, queue, is_replaced).await?;
-
         let mut timer = ResponseTimer::new(&control.peers, self.peer, timers::RECONCILE_TIMEOUT);
+        let is_replaced = || delivery.replica().is_replaced(*task);
+        let mut response = control.call_unless_replaced(self.peer, watch, queue, timer.received(), is_replaced).await?;
+
         let mut has_responded = false;
         loop {
             let frame = tokio::select! {
@@ -165,11 +175,20 @@ impl Client {
         self.delivery.update(|replica| replica.query_ended(self.task, have));
     }
 
-    /// Fetches messages. Each frame may take `limit`.
+    pub(super) async fn send_burst(self) {
+        let is_fast = bandwidth::is_fast(&self.control, self.peer).await;
+        self.delivery.update(|replica| replica.note_burst(is_fast));
+    }
+
+    /// Fetches messages. The response may be silent for `limit`.
     pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
         let room = history::wait_for_room(&self.delivery, &self.subscribers, &sessions).await.filter(|_| !is_legacy);
         let before = self.partials();
         let began = Instant::now();
+        let connection = self.control.peers.connection_to(&self.peer).map(|it| it.connection.downgrade());
+        let carried = || connection.as_ref().and_then(|it| it.upgrade()).map_or(0, |it| it.counters().received_bytes);
+        let carried_before = carried();
+
         let result = if is_legacy {
             Box::pin(self.want_legacy(sessions, limit)).await
         } else {
@@ -180,15 +199,16 @@ impl Client {
             tracing::debug!(target: "dtt::topic", %error, "a fetch has failed");
         }
 
+        let may_need_more_time = began.elapsed() >= limit && limit < timers::WANT_TIMEOUT.delay(u32::MAX);
+        // The peer's other streams may have taken the whole of a slow link.
+        let carried = carried().saturating_sub(carried_before);
+        let was_link_busy = carried >= BUSY_BYTES_PER_SECOND * began.elapsed().as_secs().max(1);
         let end = match result {
             Ok(()) if room.is_some() => WantEnd::Limited,
             Ok(()) => WantEnd::Complete,
             Err(_) if self.partials() != before => WantEnd::Resumable,
-            Err(StreamError::BrokenPayload)
-                if began.elapsed() >= limit && limit < timers::WANT_TIMEOUT.delay(u32::MAX) =>
-            {
-                WantEnd::Slow
-            }
+            Err(StreamError::BrokenPayload) if may_need_more_time => WantEnd::Slow,
+            Err(StreamError::Timeout(_)) if may_need_more_time && was_link_busy => WantEnd::Slow,
             Err(_) => WantEnd::Failed,
         };
         // The driver is gone only when the topic closes.
@@ -213,8 +233,8 @@ impl Client {
         let frames = if self.peer == self.control.id() {
             self.delivery.clone().want(self.task.peer, want).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
         } else {
-            let received = self.delivery.received_bytes.clone();
-            self.control.call_counted(self.peer, &want, None, Some(received)).await?.boxed()
+            let received = vec![self.delivery.received_bytes.clone(), self.received.clone()];
+            self.control.call_counted(self.peer, &want, None, received).await?.boxed()
         };
 
         self.read(frames, max_payload, partials, limit, room.is_some(), |it| {
@@ -224,12 +244,33 @@ impl Client {
     }
 
     pub(crate) fn partials(&self) -> Vec<Begun> {
-        self.delivery
-            .log
-            .iter()
-            .flat_map(|log| log.downloads().partials())
-            .filter(|it| it.pieces.parts() <= MAX_PARTIAL_RANGES)
-            .collect()
+        let mut partials = self.delivery.payloads.partials();
+        partials.retain(|partial| partial.pieces.parts() <= MAX_PARTIAL_RANGES);
+        partials
+    }
+
+    /// Waits for the next frame of a response, unless the response is silent for `limit`.
+    ///
+    /// A lost packet holds its stream up for a round trip or more, which takes seconds behind a deep queue. So the time for that is added.
+    async fn next_frame<T>(&self, limit: Duration, frame: impl Future<Output = T>) -> Result<T, Elapsed> {
+        let mut frame = pin!(frame);
+        loop {
+            let silence = match unless_silent(limit, || self.received.get(), &mut frame).await {
+                Ok(frame) => return Ok(frame),
+                Err(silence) => silence,
+            };
+
+            let delays = self.control.peers.connection_to(&self.peer).and_then(|it| it.connection.delays());
+            let Some(delays) = delays.filter(|it| it.congestion() == Congestion::Congested) else {
+                return Err(silence);
+            };
+            let before = self.received.get();
+            let repair_time = timers::PIECE_TIMEOUT.min(delays.latest * REPAIR_ROUND_TRIPS);
+            let result = timeout(repair_time, &mut frame).await;
+            if result.is_ok() || self.received.get() < before + MIN_PROGRESS {
+                return result;
+            }
+        }
     }
 
     /// Passes a response through the gate. Until an empty frame, payloads of up to `max_inline` bytes follow their envelopes. A refused
@@ -244,12 +285,23 @@ impl Client {
         is_history: bool,
         mut is_expected: impl FnMut(&Verified) -> bool,
     ) -> Result<(), StreamError> {
-        let Delivery { gate, log, payloads, .. } = &*self.delivery;
+        let Delivery { gate, payloads, .. } = &*self.delivery;
         let mut frames = verified(gate.clone(), frames);
-        let mut deadline = Instant::now() + limit;
-        while let Some((frame, verdict)) = timeout_at(deadline, frames.next()).await?.transpose()? {
+        // Set after a refused entry. A peer must not keep a request open with entries that nobody has asked for.
+        let mut deadline: Option<Instant> = None;
+        loop {
+            let next = match deadline {
+                Some(deadline) => timeout_at(deadline, frames.next()).await?,
+                None => self.next_frame(limit, frames.next()).await?,
+            };
+            let Some((frame, verdict)) = next.transpose()? else { break };
+            deadline.get_or_insert_with(|| Instant::now() + limit);
+
             if frame.is_empty() {
-                max_inline = 0;
+                // The one frame that separates the two parts of a response is expected too.
+                if std::mem::take(&mut max_inline) > 0 {
+                    deadline = None;
+                }
                 continue;
             }
 
@@ -263,12 +315,11 @@ impl Client {
 
             if let Some(payload) = inline.filter(|payload| payload.length <= max_inline.min(MAX_PAYLOAD)) {
                 let pieces = stream::unfold(&mut frames, |frames| async move {
-                    Some((timeout(limit, frames.next()).await.unwrap_or_default()?.ok()?.0, frames))
+                    Some((self.next_frame(limit, frames.next()).await.unwrap_or_default()?.ok()?.0, frames))
                 });
                 let mut pieces = pieces.take(payload.pieces() as usize).boxed();
                 let accepted = if message.is_some() { payloads.max() } else { 0 };
-                let log = log.as_ref().filter(|_| message.is_some());
-                match inline::read(log, &mut pieces, &payload, partials, accepted).await {
+                match inline::read(payloads, &mut pieces, &payload, partials, accepted).await {
                     Transfer::Whole(content) => message = message.map(|it| it.complete(content)),
                     Transfer::TooLarge => {}
                     Transfer::Part | Transfer::Wrong => {
@@ -282,7 +333,7 @@ impl Client {
                 if is_history && history::room(&self.delivery, &self.subscribers) == Some(0) {
                     break;
                 }
-                deadline = Instant::now() + limit;
+                deadline = None;
             }
         }
         Ok(())

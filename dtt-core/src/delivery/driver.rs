@@ -28,7 +28,9 @@ use super::{
 };
 use crate::{
     base::{
+        congestion::Congestion,
         ids::PeerId,
+        sync::Unpoisoned,
         sync_report::SyncOutcome,
         task::{self, JoinHandle},
         time::{Timer, timeout},
@@ -183,6 +185,9 @@ impl DeliveryDriver {
     fn follow_neighborhood(&self) {
         self.forward_if_needed();
         let neighborhood = self.neighborhood.borrow();
+        if let Some(content) = neighborhood.unused_push.lock().unpoisoned().take() {
+            self.delivery.payloads.take_unused_push(&content);
+        }
         self.apply(|replica| {
             for (peer, kind) in &neighborhood.kinds {
                 replica.set_kind(*peer.as_bytes(), *kind);
@@ -191,20 +196,45 @@ impl DeliveryDriver {
     }
 
     fn run(&self) {
-        let arriving: Vec<_> = self.neighborhood.borrow().arriving.values().copied().collect();
+        let arriving: Vec<_> = self.neighborhood.borrow().arriving.iter().map(|(peer, it)| (*peer, *it)).collect();
         let received = self.neighborhood.borrow().received_bytes.get() + self.delivery.received_bytes.get();
         let has_enough_history = self.subscribers.have_enough_history();
+
+        let paths = self.measure_paths(received);
 
         self.apply(|replica| {
             if has_enough_history {
                 replica.note_enough_history();
             }
-            for (id, at) in arriving {
-                replica.note_arriving(&id, at.elapsed());
+            for (peer, (id, at)) in arriving {
+                replica.note_arriving(&id, *peer.as_bytes(), at.elapsed());
+            }
+            for (peer, congestion) in paths {
+                replica.note_path(&peer, congestion);
             }
             replica.run();
             replica.report_downloads(received);
+            replica.choose_sources(received);
         });
+    }
+
+    fn measure_paths(&self, received: u64) -> Vec<(PeerId, Congestion)> {
+        let (peers, is_receiving) =
+            self.apply(|replica| (replica.paths_to_measure(received), replica.is_receiving(received)));
+
+        let mut paths = Vec::new();
+        for id in peers {
+            let Ok(peer) = EndpointId::from_bytes(&id) else { continue };
+            let Some(delays) = self.control.peers.connection_to(&peer).and_then(|it| it.connection.delays()) else {
+                continue;
+            };
+            // A receiver may send a peer nothing but acknowledgments, which measure no round trip.
+            if is_receiving && delays.age > timers::PROBE_INTERVAL && delays.unanswered.is_zero() {
+                self.control.peers.probe(&peer, timers::PROBE_INTERVAL);
+            }
+            paths.push((id, delays.congestion()));
+        }
+        paths
     }
 
     fn forward_if_needed(&self) {
@@ -332,6 +362,7 @@ impl DeliveryDriver {
             Action::AwaitStored { task, id, number } => {
                 self.spawn(task, Duration::ZERO, |client| client.await_stored(AwaitStored { id, number }).boxed())
             }
+            Action::Burst(task) => self.spawn(task, Duration::ZERO, |client| client.send_burst().boxed()),
             Action::Cancel(number) => drop(self.tasks.remove(&number)),
             Action::Address(keeper, address) => {
                 if let Ok(keeper) = EndpointId::from_bytes(&keeper) {
@@ -364,6 +395,7 @@ impl DeliveryDriver {
             peer,
             task,
             fetched: fetched.clone(),
+            received: Arc::default(),
         });
         let work = async move {
             tokio::select! {
@@ -416,6 +448,8 @@ impl DeliveryDriver {
             } else {
                 self.fetch(message);
             }
+        } else if let Some(payload) = message.payload {
+            self.delivery.payloads.complete_download(payload, &pushed);
         }
         is_new
     }

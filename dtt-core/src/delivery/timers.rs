@@ -20,7 +20,7 @@ pub(crate) const MAX_HAVE_DELAY: Duration = Duration::from_millis(500);
 pub(crate) const RELAY_HORIZON: Duration = Duration::from_secs(600);
 /// A watch ends after this time even if its proof is still valid, because its opener takes a longer silence for a failure.
 pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(1800);
-/// How long a peer may take for each step of reconciliation.
+/// How long a peer may be silent during a step of reconciliation.
 pub(crate) const RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The failure detector probes a peer this often until it has reconciled.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -70,7 +70,7 @@ pub(crate) const RECENT_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const HISTORY_WAIT: Duration = Duration::from_secs(2);
 /// The first neighbor may be new too, so a history that is short waits this long for a second one.
 pub(crate) const SECOND_NEIGHBOR_WAIT: Duration = Duration::from_millis(300);
-/// How long the next frame of a response may take. It doubles with each failure, for slow links and disks.
+/// How long a response may be silent. It doubles with each failure, for slow links and disks.
 pub(crate) const WANT_TIMEOUT: Backoff = Backoff::doubling(Duration::from_millis(1500), Duration::from_secs(30));
 /// The delay after a response that brought nothing.
 pub(crate) const WANT_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(150), Duration::from_secs(8));
@@ -88,8 +88,21 @@ pub(crate) const DOWNLOAD_REPORT_INTERVAL: Duration = Duration::from_millis(500)
 /// Nothing is retained for a neighbor that makes no progress in a session for so long.
 pub(crate) const BACKLOG_TIMEOUT: Duration = Duration::from_secs(120);
 
+// Weak links
+
+/// A path counts as congested for so long after it has last shown a queue.
+pub(crate) const CONGESTION_MEMORY: Duration = Duration::from_secs(4);
+/// A link is fast if a burst takes less than this beside the round trip. That is about 100 kB a second.
+pub(crate) const BURST_TIME: Duration = Duration::from_millis(110);
+/// How long that result counts. A slow burst is repeated after [`CONGESTION_MEMORY`].
+pub(crate) const FAST_LINK_MEMORY: Duration = Duration::from_secs(60);
+/// However busy the link is, a message or a piece is waited for this long at most. A peer that trickles bytes can hold up no more.
+pub(crate) const MAX_TRANSFER_WAIT: Duration = Duration::from_secs(900);
+
 // Fetching payloads
 
+/// A download writes its pieces to the log after this time at the latest.
+pub(crate) const PIECE_WRITE_DELAY: Duration = Duration::from_secs(2);
 /// A piece is late if it takes so much longer than twice the time of the last one.
 pub(crate) const PIECE_GRACE: Duration = Duration::from_millis(500);
 /// Each further request for a late piece may take so many times as long as the one before it.
@@ -100,7 +113,7 @@ pub(crate) const MAX_PIECE_TIME: Duration = Duration::from_secs(4);
 pub(crate) const FETCH_BACKOFF: Duration = Duration::from_millis(500);
 /// The same after it has sent something wrong.
 pub(crate) const BAD_PIECE_BACKOFF: Duration = Duration::from_secs(600);
-/// A download ends if no piece has come for so long, and the backlog then stops waiting for the neighbor that was downloading.
+/// A download ends if nothing has come for so long, and the backlog then stops waiting for the neighbor that was downloading.
 pub(crate) const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same without a holder, if no neighbor has even the hashes.
 pub(crate) const HASHES_TIMEOUT: Duration = Duration::from_secs(10);

@@ -63,7 +63,10 @@ use crate::{
     config::AddressHints,
     peers::{PeerUsage, Peers},
     transport::Addresses,
-    wire::{AddressHint, v2::Epoch},
+    wire::{
+        AddressHint,
+        v2::{Envelope, Epoch},
+    },
 };
 
 /// Rounds per poll before the task yields, and messages and broadcasts per round.
@@ -256,7 +259,10 @@ impl GossipDriver {
                 self.execute();
             }
             Instruction::Preferences(preferences) => self.overlay.preferences = preferences,
-            Instruction::Flow(peer, flow) if self.neighbors.contains(&peer) => self.link(peer).flow = flow,
+            Instruction::Flow(peer, flow) if self.neighbors.contains(&peer) => {
+                let peers = self.common.peers.clone();
+                self.link(peer).set_flow(flow, &peers);
+            }
             Instruction::Flow(..) => {}
             Instruction::OwnAddress(own) => {
                 let own_data = peer_data::encode(&own, self.policy, self.common.max_message_size);
@@ -365,6 +371,11 @@ impl GossipDriver {
                 self.execute();
             }
             Message::Tree(message) => {
+                if let Tree::Push(push) = &message
+                    && self.tree.has_seen(&message)
+                {
+                    self.note_unused_push(push.content.clone());
+                }
                 self.step_tree(None, |tree, now, out| admit(tree, now, from, message, is_duplicate, out))
             }
         }
@@ -547,8 +558,11 @@ impl GossipDriver {
         self.common.peers.note_sending();
 
         let broadcasts = self.broadcasts;
+        let is_v2 = self.access.is_v2();
         let link = self.link(to);
         match message {
+            // A copy that has reached this node by another way must not load its author's link.
+            Message::Tree(Tree::Gossip(it) | Tree::Push(it)) if is_v2 && is_author(&to, &it.content) => return,
             // The peer can request a retransmission, except of a message to neighbors only.
             Message::Tree(Tree::Gossip(Gossip { scope: Scope::Swarm(_), .. })) if link.skips() => {
                 return link.skip(frame);
@@ -559,10 +573,13 @@ impl GossipDriver {
             Message::Tree(Tree::Gossip(it) | Tree::Push(it)) if matches!(it.scope, Scope::Swarm(1..)) => {
                 link.forward(frame)
             }
-            Message::Tree(Tree::Gossip(_) | Tree::Push(_)) => {
+            Message::Tree(Tree::Gossip(it) | Tree::Push(it)) => {
                 link.last_broadcast = (broadcasts, frame.len());
-                link.send(frame)
+                if it.scope == Scope::Neighbors { link.send(frame) } else { link.send_repairable(frame) }
             }
+            // Each of these is repeated when the next message shows that it was lost.
+            Message::Tree(Tree::Prune | Tree::PruneAuthor(_) | Tree::Graft(..)) => link.send_repairable(frame),
+            Message::Tree(Tree::IHave(list)) if !list.is_empty() => link.send_repairable(frame),
             _ => link.send(frame),
         }
         self.schedule_stall_check();
@@ -603,6 +620,10 @@ impl GossipDriver {
                 self.tree.neighbor_down(*peer);
                 self.plan_epoch(peer);
                 if let Some(link) = self.links.get_mut(peer) {
+                    // The peer has given this node up, and gets the rest from its other neighbors.
+                    if link.flow != Flow::Blocking && !self.has_quit && link.is_congested(&self.common.peers) {
+                        link.set_flow(Flow::Paused, &self.common.peers);
+                    }
                     link.flow = Flow::default();
                 }
             }
@@ -611,6 +632,10 @@ impl GossipDriver {
 
         self.readers.publish(&event.into());
     }
+}
+
+fn is_author(peer: &EndpointId, envelope: &[u8]) -> bool {
+    Envelope::claimed_author(envelope).is_some_and(|author| author == peer.as_bytes())
 }
 
 /// Releases the neighbors however the task ends, including a runtime shutdown.

@@ -10,4 +10,12 @@ pub(crate) enum Flow {
     Buffered,
     /// It has fallen behind and fetches at its own pace. Gossip would only compete with that.
     Fetching,
+    /// The same, and it has asked to get no gossip, since a weak link is in between. What QUIC has not sent yet is withdrawn too.
+    Paused,
+}
+
+impl Flow {
+    pub(crate) fn is_fetching(self) -> bool {
+        matches!(self, Self::Fetching | Self::Paused)
+    }
 }

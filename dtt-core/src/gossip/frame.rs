@@ -119,6 +119,11 @@ pub(crate) fn pushed_session(beginning: &[u8]) -> Option<SessionId> {
     Envelope::claimed_session(plumtree::Message::pushed_content(beginning.strip_prefix(&[PLUMTREE_TAG])?)?)
 }
 
+/// What has come of the envelope and its payload, if this is the beginning of a frame with a pushed payload.
+pub(super) fn pushed_content(beginning: &Bytes) -> Option<Bytes> {
+    Some(beginning.slice_ref(plumtree::Message::pushed_content(beginning.strip_prefix(&[PLUMTREE_TAG])?)?))
+}
+
 /// Whether a member says that it leaves the swarm.
 pub(super) fn is_leave(message: &Message) -> bool {
     matches!(message, Message::Membership(it) if it.is_disconnect())

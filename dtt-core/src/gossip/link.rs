@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     base::{
+        congestion::Congestion,
         connection::{SendStream, WriteError},
         time::Instant,
     },
@@ -38,6 +39,20 @@ const MIN_PROGRESS_BYTES: usize = 32 * 1024;
 /// Streams in a row that a peer may refuse, and streams that it may have open on a connection.
 const MAX_REFUSALS: u32 = 3;
 const MAX_STREAMS: usize = 64;
+
+/// A stream that has carried an essential frame ends before more than this many bytes of other frames follow.
+const MAX_UNWITHDRAWABLE_BYTES: usize = 4096;
+
+/// What a frame's loss would mean.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Kind {
+    /// Nothing repairs its loss: it concerns membership, or is a message to the neighbors.
+    #[default]
+    Essential,
+    Repairable,
+    /// It is repairable too, and has another author.
+    Forwarded,
+}
 
 /// The state of the outgoing stream.
 enum SendState {
@@ -70,8 +85,13 @@ pub(super) struct Link {
     replaced: Option<BoxFuture<'static, ()>>,
     /// Whether the stream ends after the present message, and goes on over that newer connection.
     moves: bool,
-    /// Each message, and whether it is forwarded.
-    queue: VecDeque<(Bytes, bool)>,
+    queue: VecDeque<(Bytes, Kind)>,
+    /// The bytes that the stream has taken since its last essential frame. `None` if it has had none, and so may be reset.
+    since_essential: Option<usize>,
+    /// When a stream last ended for that reason.
+    separated_at: Option<Instant>,
+    /// The bytes that the connection had sent when the peer last counted as reading.
+    sent_bytes: u64,
     /// Bytes in the queue, and those of forwarded messages among them.
     queued: usize,
     forwarded: usize,
@@ -98,6 +118,8 @@ pub(super) struct Link {
     incoming: Vec<Incoming>,
     /// The size of the last result of [`Link::take_partial_frame`].
     partial_bytes: usize,
+    /// What had come of a frame when its stream failed.
+    pub(super) interrupted: Option<Bytes>,
     read_permit: Option<StreamPermit>,
     write_permit: Option<StreamPermit>,
 }
@@ -118,6 +140,9 @@ impl Link {
             replaced: None,
             moves: false,
             queue: VecDeque::new(),
+            since_essential: None,
+            separated_at: None,
+            sent_bytes: 0,
             queued: 0,
             forwarded: 0,
             last_skipped: None,
@@ -135,26 +160,79 @@ impl Link {
             refusals: 0,
             incoming: Vec::new(),
             partial_bytes: 0,
+            interrupted: None,
             read_permit: None,
             write_permit: None,
         }
     }
 
     pub(super) fn send(&mut self, message: Bytes) {
-        self.enqueue(message, false);
+        self.enqueue(message, Kind::Essential);
+    }
+
+    /// Sends a frame that may be withdrawn: a message of this node to the swarm, or a frame that maintains the tree.
+    pub(super) fn send_repairable(&mut self, message: Bytes) {
+        self.enqueue(message, Kind::Repairable);
+    }
+
+    pub(super) fn set_flow(&mut self, flow: Flow, peers: &Peers) {
+        self.flow = flow;
+        if flow == Flow::Paused && self.withdraw() {
+            self.refusals = 0;
+            if !self.reopen(peers) {
+                self.connect(peers);
+            }
+        }
+    }
+
+    /// Drops the frames that the peer can do without. Returns whether the stream was reset, so that QUIC neither sends nor repeats them.
+    fn withdraw(&mut self) -> bool {
+        let mut is_reset = false;
+        if let SendState::Open(stream) = &mut self.state
+            && self.since_essential.is_none()
+            && !self.is_last
+        {
+            stream.reset();
+            self.message.clear();
+            is_reset = true;
+        }
+
+        // A frame that has begun has to end.
+        let begun = if self.message.is_empty() { None } else { self.queue.pop_front() };
+        self.queue.retain(|(_, kind)| *kind == Kind::Essential);
+        if let Some(begun) = begun {
+            self.queue.push_front(begun);
+        }
+
+        let forwarded = self.queue.iter().filter(|(_, kind)| *kind == Kind::Forwarded);
+        self.forwarded = forwarded.map(|(frame, _)| frame.len()).sum();
+        self.queued = self.queue.iter().map(|(frame, _)| frame.len()).sum();
+        self.blocked_since = self.blocked_since.filter(|_| self.queued > 0);
+        self.congested_since = self.congested_since.filter(|_| self.queued >= MAX_OWN_BYTES);
+        is_reset
+    }
+
+    /// Whether the next frame begins another stream, so that it can be withdrawn without the loss of an essential frame.
+    ///
+    /// Each stream has a window of its own, so frequent new streams would let this node overrun a peer that has stopped reading.
+    fn needs_separation(&self) -> bool {
+        let (Some((frame, kind)), Some(written)) = (self.queue.front(), self.since_essential) else { return false };
+        let is_bulk = *kind != Kind::Essential && written + frame.len() > MAX_UNWITHDRAWABLE_BYTES;
+        let is_allowed = || self.separated_at.is_none_or(|at| at.elapsed() > timers::STALL_TIMEOUT);
+        is_bulk && self.flow == Flow::Buffered && !self.is_last && is_allowed()
     }
 
     /// Sends another author's message. Those do not hold this node's broadcasts up, or a fast author would starve all forwarders.
     pub(super) fn forward(&mut self, message: Bytes) {
         self.forwarded += message.len();
-        self.enqueue(message, true);
+        self.enqueue(message, Kind::Forwarded);
     }
 
-    fn enqueue(&mut self, message: Bytes, is_forwarded: bool) {
+    fn enqueue(&mut self, message: Bytes, kind: Kind) {
         self.queued += message.len();
         let is_still_draining = self.has_overflowed && !self.queue.is_empty();
         self.has_overflowed = is_still_draining || self.queued >= MAX_FORWARDED_BYTES;
-        self.queue.push_back((message, is_forwarded));
+        self.queue.push_back((message, kind));
         self.is_last = false;
         self.blocked_since.get_or_insert_with(Instant::now);
         if self.queued >= MAX_OWN_BYTES && !self.lags() && self.congested_since.is_none() {
@@ -225,7 +303,7 @@ impl Link {
     /// Whether the peer gets no messages to the swarm, and has to fetch them.
     pub(super) fn skips(&self) -> bool {
         let is_buffer_overrun = self.flow == Flow::Buffered && self.has_overflowed && self.is_unsent();
-        self.lags() || self.flow == Flow::Fetching || is_buffer_overrun
+        self.lags() || self.flow.is_fetching() || is_buffer_overrun
     }
 
     /// Bytes that wait to be sent.
@@ -279,6 +357,26 @@ impl Link {
             self.taken = 0;
         }
         is_slow || is_long(self.blocked_since)
+    }
+
+    /// Whether a peer that [is stalled](Link::is_stalled) may only be behind a slow link. If so, the next measurement begins.
+    ///
+    /// QUIC grants credit in steps of 187 kB, and such a link can need more than `STALL_TIMEOUT` for one step. A peer that lags delays
+    /// nobody, so it stays a neighbor while its connection carries data.
+    pub(super) fn excuse_slow_link(&mut self, peers: &Peers) -> bool {
+        let Some(established) = peers.connection_to(&self.peer).filter(|_| self.lags()) else { return false };
+        let sent_bytes = established.connection.counters().sent_bytes;
+        let is_sending = sent_bytes >= std::mem::replace(&mut self.sent_bytes, sent_bytes) + MIN_PROGRESS_BYTES as u64;
+        let has_queue = self.is_congested(peers);
+        if is_sending && has_queue {
+            self.blocked_since = Some(Instant::now() - timers::LAG_TIMEOUT);
+        }
+        is_sending && has_queue
+    }
+
+    pub(super) fn is_congested(&self, peers: &Peers) -> bool {
+        let delays = peers.connection_to(&self.peer).and_then(|established| established.connection.delays());
+        delays.is_some_and(|delays| delays.congestion() == Congestion::Congested)
     }
 
     /// Whether the link waits for the peer to allow another stream. The peer may allow fewer streams than there are
@@ -348,7 +446,7 @@ impl Link {
             let connection = incoming.connection;
             let next = match incoming.first.take() {
                 Some(first) => Poll::Ready(Some(Ok(first))),
-                None => poll_frame(&mut incoming.frames, Some(received), cx),
+                None => poll_frame(&mut incoming.frames, |bytes| received.add(bytes), cx),
             };
 
             match next {
@@ -368,6 +466,7 @@ impl Link {
                 }
                 Poll::Ready(Some(Err(error))) => {
                     tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), %error, "a gossip stream failed");
+                    self.interrupted = Some(incoming.frames.read_buffer_mut().split().freeze());
                 }
                 Poll::Ready(None) => {}
                 Poll::Pending => {
@@ -442,7 +541,6 @@ impl Link {
 
     /// Writes until nothing waits. Ready when the stream has ended or cannot go on.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
-        let SendState::Open(stream) = &mut self.state else { return Poll::Pending };
         loop {
             // The header goes out at once, since the peer's later streams wait for it.
             if let Some(permit) = self.write_permit.as_ref().filter(|_| self.header.is_empty())
@@ -452,16 +550,25 @@ impl Link {
             }
 
             if self.header.is_empty() && self.message.is_empty() {
+                if self.needs_separation() {
+                    self.separated_at = Some(Instant::now());
+                    self.renews = true;
+                }
                 if self.renews || self.moves {
                     break;
                 }
                 match self.queue.front() {
-                    Some((front, _)) => self.message = front.clone(),
+                    Some((front, kind)) => {
+                        self.message = front.clone();
+                        let written = self.since_essential.map(|written| written.saturating_add(front.len()));
+                        self.since_essential = if *kind == Kind::Essential { Some(0) } else { written };
+                    }
                     None if self.is_last => break,
                     None => return Poll::Pending,
                 }
             }
 
+            let SendState::Open(stream) = &mut self.state else { return Poll::Pending };
             let is_message = self.header.is_empty();
             let part = if is_message { &mut self.message } else { &mut self.header };
             let written = ready!(stream.poll_write(cx, part))?;
@@ -470,14 +577,14 @@ impl Link {
             self.refusals = 0;
 
             if is_message && self.message.is_empty() {
-                let (sent, is_forwarded) = self.queue.pop_front().unwrap_or_default();
+                let (sent, kind) = self.queue.pop_front().unwrap_or_default();
                 self.queued -= sent.len();
-                if is_forwarded {
+                if kind == Kind::Forwarded {
                     self.forwarded -= sent.len();
                 }
                 if let Some(last) = self.last_skipped.take() {
                     self.queued += last.len();
-                    self.queue.push_back((last, false));
+                    self.queue.push_back((last, Kind::Repairable));
                 }
                 self.congested_since = self.congested_since.filter(|_| self.queued >= MAX_OWN_BYTES);
             }
@@ -524,6 +631,7 @@ impl Link {
         self.header = framed(&header);
         self.message = Bytes::new();
         self.period = period;
+        self.since_essential = None;
 
         let stream = async move { connection.open_uni().await };
         self.state = SendState::Opening(stream.boxed());

@@ -1,7 +1,11 @@
 //! What the gossip driver knows of its neighbors beside their ids. The other drivers of the topic read it.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex},
+};
 
+use bytes::Bytes;
 use iroh::EndpointId;
 
 use super::neighbor_kind::NeighborKind;
@@ -16,6 +20,9 @@ pub(crate) struct Neighborhood {
     pub(crate) kinds: HashMap<EndpointId, NeighborKind>,
     /// The neighbors that are in the middle of a pushed payload: its claimed session, and when bytes last came. A change wakes nobody.
     pub(crate) arriving: HashMap<EndpointId, (SessionId, Instant)>,
+    /// The last pushed message that gossip has not delivered, until delivery takes it: a duplicate, or the beginning of one whose stream
+    /// has failed. A download may still need its payload.
+    pub(crate) unused_push: Mutex<Option<Bytes>>,
     /// All that gossip has read, duplicates included.
     pub(crate) received_bytes: Arc<Counter>,
     /// Whether this leaf has to take messages, since a neighbor gets them through it.

@@ -22,8 +22,9 @@ use crate::{
     base::{
         connection::{Closed, Connection, RecvStream},
         error::{Error, Result},
+        silence::unless_silent,
         task::{self, Spawner},
-        time::{sleep, timeout},
+        time::sleep,
     },
     config::AddressHints,
     peers::{
@@ -166,7 +167,7 @@ impl Gossip {
         let proofs = Proofs::new(&connection);
         let streams = async {
             while let Some(stream) = connection.accept_uni().await {
-                if !self.route(connection.remote_id(), number, stream, &proofs).await {
+                if !self.route(&connection, number, stream, &proofs).await {
                     connection.close(PROTOCOL_ERROR, b"not a stream of a topic");
                 }
             }
@@ -209,13 +210,14 @@ impl Gossip {
     /// Hands a stream to its topic. Returns false if it is no stream of a topic.
     async fn route(
         &self,
-        peer: EndpointId,
+        transport: &Connection,
         connection: u64,
         (number, stream): (u64, RecvStream),
         proofs: &Proofs,
     ) -> bool {
         let mut frames = frames(stream, self.max_message_size());
-        let header = match timeout(timers::HEADER_TIMEOUT, frames.next()).await {
+        let received_bytes = || transport.counters().received_bytes;
+        let header = match unless_silent(timers::HEADER_TIMEOUT, received_bytes, frames.next()).await {
             Ok(Some(Ok(header))) => header,
             // The peer gave up the stream or the connection, or nothing came.
             Ok(Some(Err(error))) => {
@@ -232,7 +234,7 @@ impl Gossip {
 
         let proofs = proofs.clone();
         let incoming = Incoming {
-            peer,
+            peer: transport.remote_id(),
             connection,
             stream: number,
             header,

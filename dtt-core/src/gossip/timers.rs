@@ -42,7 +42,7 @@ pub(super) const MIN_EPOCH_LENGTH: Duration = Duration::from_secs(10);
 
 // Streams and backpressure
 
-/// How long a stream without its first bytes may hold up the streams that are opened after it.
+/// How long a stream without its first bytes may hold up the streams that are opened after it, while its connection is silent.
 pub(super) const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a hint of one connection, which grows with each of the first four. Meanwhile, newer datagrams replace older ones.
 pub(super) const HINT_BACKOFF: Backoff = Backoff::linear(Duration::from_millis(250), Duration::from_secs(1));

@@ -7,24 +7,32 @@
 //! The peer may also be alive behind a broken path, as when a VPN has come up or a router drops IPv6. iroh sends everything over that path
 //! for as long as the peer has a connection, and a path that works in one direction keeps the connection from timing out. So the detector
 //! closes the connections of a peer that stays suspected.
+//!
+//! On a weak link, acknowledgments wait in a queue for seconds, or are lost there. So the time without an answer counts only while no
+//! data of the peer arrives, and a measured queue extends the wait.
 
 use std::{collections::HashMap, time::Duration};
 
 use bytes::Bytes;
-use futures_util::FutureExt;
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use iroh::EndpointId;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 
 pub(crate) use super::verdict::Verdict;
 use super::{manager::Peers, relay_fallback, timers};
 use crate::base::{
     connection::Connection,
     overload::stretch,
-    time::{Instant, sleep},
+    silence::MIN_PROGRESS,
+    time::{Instant, sleep, sleep_until},
 };
 
 /// Added to `SUSPECT_AFTER`.
 const ROUND_TRIPS: u32 = 3;
+/// So many times a measured queue is added too. A full queue drops probes, and QUIC doubles their spacing after each loss.
+const QUEUES: u32 = 8;
+/// Peers that are dialed at once during an outage.
+const MAX_OUTAGE_DIALS: usize = 8;
 
 /// What is known of one peer.
 #[derive(Debug, Default)]
@@ -32,6 +40,8 @@ struct Peer {
     /// Its acknowledgments, and the frames sent up to the last of them.
     acks: u64,
     sent: u64,
+    /// The bytes that had come from it at the last poll.
+    received_bytes: u64,
     /// Since when something is unanswered.
     since: Option<Instant>,
     suspicion: Option<Suspicion>,
@@ -92,12 +102,15 @@ struct Detector {
 }
 
 /// The counts of all connections to one peer, and the longest round trip of them.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 struct Counts {
     acks: u64,
     sent: u64,
     received: u64,
+    received_bytes: u64,
     round_trip: Duration,
+    /// How long its last acknowledged packet has waited in queues, if that was lately.
+    queue: Option<Duration>,
 }
 
 impl Counts {
@@ -127,9 +140,16 @@ impl Detector {
         let excused = stretch(timers::DETECTOR_POLL_INTERVAL, lag);
 
         let mut verdicts = Vec::new();
-        for (id, Counts { acks, sent, .. }) in counts {
-            let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks: *acks, sent: *sent, ..Peer::default() });
-            if peer.poll(*acks, *sent, now) {
+        for (id, &Counts { acks, sent, received_bytes, .. }) in counts {
+            let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks, sent, received_bytes, ..Peer::default() });
+            // A peer that gets no packets stops sending data when its congestion window is full, so this does not hide a broken path.
+            let has_sent_data = received_bytes >= peer.received_bytes + MIN_PROGRESS;
+            peer.received_bytes = received_bytes;
+            if has_sent_data && peer.suspicion.is_none() {
+                peer.since = peer.since.map(|_| now - timers::DETECTOR_POLL_INTERVAL);
+            }
+
+            if peer.poll(acks, sent, now) {
                 self.answered = Some(now);
                 if peer.suspicion.take().is_some() {
                     verdicts.push(Verdict::Recovered(*id));
@@ -162,13 +182,23 @@ impl Detector {
         probes
     }
 
+    /// The queue that all answering peers have in common, and that is therefore on this node's own link.
+    fn own_queue(&self, counts: &HashMap<EndpointId, Counts>) -> Option<Duration> {
+        let answering = self.peers.iter().filter(|(id, peer)| {
+            let has_answered_lately = counts[*id].queue > Some(timers::DETECTOR_POLL_INTERVAL);
+            peer.since.is_none() || has_answered_lately
+        });
+        answering.filter_map(|(id, _)| counts[id].queue).min()
+    }
+
     /// Returns a verdict for each peer that is newly suspected.
     fn suspect_silent_peers(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> Vec<Verdict> {
         self.outages.take_if(|(_, at)| now - *at >= timers::SUSPECT_ALL_RESET);
 
+        let own_queue = self.own_queue(counts);
         let mut verdicts = Vec::new();
         for (id, peer) in &mut self.peers {
-            let unanswered = peer.unanswered(now);
+            let unanswered = peer.unanswered(now).saturating_sub(excused_by(own_queue.max(counts[id].queue)));
             if peer.suspicion.is_some() || unanswered < counts[id].grace_period() {
                 continue;
             }
@@ -224,6 +254,16 @@ impl Detector {
         given_up
     }
 
+    /// The suspected peers whose connections have ended while nobody answered, each with the start of its silence.
+    fn lost_in_outage(&self, counts: &HashMap<EndpointId, Counts>) -> Vec<(EndpointId, Instant)> {
+        let mut lost = Vec::new();
+        for (id, peer) in self.peers.iter().filter(|(id, _)| !counts.contains_key(*id)) {
+            let is_outage = peer.suspicion.is_some() && !peer.was_silent_at(self.answered);
+            lost.extend(peer.since.filter(|_| is_outage).map(|since| (*id, since)));
+        }
+        lost
+    }
+
     /// Returns a verdict if nobody answers, at most once per probe interval.
     fn report_outage(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> Option<Verdict> {
         let nobody_answers = self
@@ -244,15 +284,69 @@ impl Detector {
     }
 }
 
+/// A queue of a moment is normal on any link, and delays no verdict.
+fn excused_by(queue: Option<Duration>) -> Duration {
+    let long_queue = queue.filter(|queue| *queue > timers::DETECTOR_POLL_INTERVAL).unwrap_or_default();
+    timers::GIVE_UP_AFTER.min(long_queue * QUEUES)
+}
+
 /// Detects unresponsive peers and broken paths. Runs for the node's lifetime.
 pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
     let polled = Notify::new();
     let fallback = Box::pin(relay_fallback::run(&peers, &polled, &on_verdict));
-    tokio::join!(detect(&peers, &polled, &on_verdict), fallback);
+    let (unreached, queue) = mpsc::channel(MAX_OUTAGE_DIALS);
+    let outage_dials = Box::pin(run_outage_dials(&peers, queue, &on_verdict));
+    tokio::join!(detect(&peers, &polled, &unreached, &on_verdict), fallback, outage_dials);
+}
+
+async fn run_outage_dials(
+    peers: &Peers,
+    mut queue: mpsc::Receiver<(EndpointId, Instant)>,
+    on_verdict: &impl Fn(Verdict),
+) {
+    let mut dials = FuturesUnordered::new();
+    while let Some(peer) = queue.recv().await {
+        dials.push(dial_during_outage(peers, peer, on_verdict));
+        while !dials.is_empty() {
+            tokio::select! {
+                biased;
+                _ = dials.next() => {}
+                Some(peer) = queue.recv() => {
+                    if dials.len() < MAX_OUTAGE_DIALS {
+                        dials.push(dial_during_outage(peers, peer, on_verdict));
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Takes the place of the probes on a connection that was given up. The usual dials back off, and would notice the end of a short outage
+/// many seconds late.
+async fn dial_during_outage(peers: &Peers, (peer, silent_since): (EndpointId, Instant), on_verdict: &impl Fn(Verdict)) {
+    let mode = peers.endpoint().mode();
+    let ends_at = silent_since + timers::OUTAGE_DIAL_TIME;
+    while Instant::now() < ends_at && !mode.is_paused() {
+        // A handshake repeats its packets ever more rarely, so each dial is short.
+        let next_at = Instant::now() + timers::PROBE_INTERVAL * 2;
+        peers.clear_backoff(&peer);
+        let mut paused = mode.watch_paused();
+        tokio::select! {
+            biased;
+            () = paused.wait_for(|is_paused| *is_paused).map(drop) => return,
+            Some(_) = peers.connect(peer) => return on_verdict(Verdict::Recovered(peer)),
+            () = sleep_until(next_at) => {}
+        }
+    }
 }
 
 /// Polls the connections while topics send, and notifies `polled` each time.
-async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
+async fn detect(
+    peers: &Peers,
+    polled: &Notify,
+    unreached: &mpsc::Sender<(EndpointId, Instant)>,
+    on_verdict: &impl Fn(Verdict),
+) {
     let mut detector = Detector::default();
     loop {
         peers.sending().await;
@@ -269,6 +363,10 @@ async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
 
             let established = peers.established();
             let counts = established.iter().map(|(id, connections)| (*id, count(connections))).collect();
+            for unreached_peer in detector.lost_in_outage(&counts) {
+                // If the queue is full, enough dials will notice the end of the outage.
+                let _ = unreached.try_send(unreached_peer);
+            }
             let (verdicts, probes) = detector.poll(&counts, Instant::now());
 
             for connection in probes.iter().filter_map(|id| established.get(id)).flatten() {
@@ -295,12 +393,14 @@ async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
 }
 
 fn count(connections: &[Connection]) -> Counts {
-    let mut counts = Counts { acks: 0, sent: 0, received: 0, round_trip: Duration::ZERO };
+    let mut counts = Counts::default();
     for connection in connections {
         let stats = connection.counters();
         counts.acks += stats.acks;
         counts.sent += stats.sent;
         counts.received += stats.received;
+        counts.received_bytes += stats.received_bytes;
+        counts.queue = counts.queue.max(connection.delays().and_then(|delays| delays.queue()));
         let round_trip = connection.round_trip().unwrap_or_default();
         counts.round_trip = counts.round_trip.max(round_trip);
     }
@@ -325,7 +425,7 @@ mod tests {
             let counts = all.iter().map(|n| {
                 let known = detector.peers.get(&peer(*n)).map_or((0, 0), |peer| (peer.acks, peer.sent));
                 let acks = known.0 + u64::from(alive.contains(n));
-                (peer(*n), Counts { acks, sent: known.1 + 1, received: 0, round_trip: ROUND_TRIP })
+                (peer(*n), Counts { acks, sent: known.1 + 1, received: 0, round_trip: ROUND_TRIP, ..Counts::default() })
             });
             verdicts.extend(detector.poll(&counts.collect(), *now).0);
         }
@@ -348,6 +448,29 @@ mod tests {
             [Verdict::Recovered(peer(3))]
         );
         assert!(!detector.waits());
+    }
+
+    /// The whole seconds until peer 2, which acknowledges nothing, is suspected. Peer 1 answers.
+    fn seconds_until_suspected(bytes_per_poll: u64, queue: Option<Duration>) -> Option<u64> {
+        let (mut detector, began) = (Detector::default(), Instant::now());
+        (0..400).find_map(|round| {
+            let idle = Counts { sent: round, round_trip: ROUND_TRIP, ..Counts::default() };
+            let answering = Counts { acks: round, ..idle };
+            let silent = Counts { received_bytes: round * bytes_per_poll, queue, ..idle };
+            let elapsed = timers::DETECTOR_POLL_INTERVAL * round as u32;
+            let (verdicts, _) = detector.poll(&[(peer(1), answering), (peer(2), silent)].into(), began + elapsed);
+            verdicts.contains(&Verdict::Suspected(peer(2))).then_some(elapsed.as_secs())
+        })
+    }
+
+    #[test]
+    fn arriving_data_and_a_long_queue_put_a_suspicion_off() {
+        let usual = seconds_until_suspected(0, None).unwrap();
+        assert_eq!(seconds_until_suspected(999, None), Some(usual));
+        assert_eq!(seconds_until_suspected(1000, None), None);
+        for (milliseconds, added) in [(250, 0), (500, 4), (1000, 8), (9000, 8)] {
+            assert_eq!(seconds_until_suspected(0, Some(Duration::from_millis(milliseconds))), Some(usual + added));
+        }
     }
 
     #[test]
@@ -400,7 +523,8 @@ mod tests {
             let given_up_after = (0..240).find_map(|sent| {
                 let now = began + Duration::from_millis(250 * sent);
                 let received = if is_one_way { sent } else { 0 };
-                let counts = [(peer(1), Counts { acks: 0, sent, received, round_trip: ROUND_TRIP })].into();
+                let counts =
+                    [(peer(1), Counts { acks: 0, sent, received, round_trip: ROUND_TRIP, ..Counts::default() })].into();
                 suspicions += usize::from(detector.poll(&counts, now).0.contains(&Verdict::Suspected(peer(1))));
                 detector.given_up(&counts, now, |_| is_neighbor).first().map(|_| (now - began).as_secs())
             });
@@ -424,8 +548,9 @@ mod tests {
         let (mut detector, mut now) = (Detector::default(), Instant::now());
         for round in 0..100 {
             now += timers::DETECTOR_POLL_INTERVAL;
-            let counts = [(peer(1), round), (peer(2), 7)]
-                .map(|(peer, count)| (peer, Counts { acks: count, sent: count, received: 0, round_trip: ROUND_TRIP }));
+            let counts = [(peer(1), round), (peer(2), 7)].map(|(peer, count)| {
+                (peer, Counts { acks: count, sent: count, received: 0, round_trip: ROUND_TRIP, ..Counts::default() })
+            });
             assert_eq!(detector.poll(&counts.into(), now), (vec![], vec![]));
         }
     }

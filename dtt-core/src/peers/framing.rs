@@ -9,12 +9,11 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::StreamExt;
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
-use crate::{
-    base::{
-        connection::{RecvStream, SendStream, WriteError},
-        time::{Elapsed, timeout},
-    },
-    stats::Counter,
+use super::timers;
+use crate::base::{
+    connection::{Connection, RecvStream, SendStream, WriteError},
+    silence::unless_silent,
+    time::{Elapsed, timeout},
 };
 
 /// The frames of a stream that a peer opened.
@@ -28,19 +27,17 @@ pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
     FramedRead::with_capacity(stream, codec, READ_BUFFER_BYTES)
 }
 
-/// Adds the bytes to `received` as they arrive. On a slow link, many frames are under way at once, and each takes seconds.
+/// Tells `on_bytes` of the bytes as they arrive. On a slow link, many frames are under way at once, and each takes seconds.
 pub(crate) fn poll_frame(
     frames: &mut Frames,
-    received: Option<&Counter>,
+    on_bytes: impl FnOnce(u64),
     cx: &mut Context<'_>,
 ) -> Poll<Option<std::io::Result<BytesMut>>> {
     let buffered = frames.read_buffer().len();
     let polled = frames.poll_next_unpin(cx);
 
-    if let Some(received) = received {
-        let taken = if let Poll::Ready(Some(Ok(frame))) = &polled { frame.len() } else { 0 };
-        received.add((taken + frames.read_buffer().len()).saturating_sub(buffered) as u64);
-    }
+    let taken = if let Poll::Ready(Some(Ok(frame))) = &polled { frame.len() } else { 0 };
+    on_bytes((taken + frames.read_buffer().len()).saturating_sub(buffered) as u64);
     polled
 }
 
@@ -110,6 +107,23 @@ pub(super) async fn write_frame(send: &mut SendStream, frame: &[u8], limit: Dura
     timeout(limit, send.write_all(&(frame.len() as u32).to_be_bytes())).await??;
     Ok(timeout(limit, send.write_all(frame)).await??)
 }
+
+/// Writes a frame of a response. `limit` runs only while the connection sends nothing.
+///
+/// A peer grants credit in steps of 187 kB, which takes minutes if several streams share a slow link. A peer that has stopped reading this
+/// stream may keep the connection busy with others, so the whole wait has a limit too.
+pub(super) async fn write_response_frame(
+    connection: &Connection,
+    send: &mut SendStream,
+    frame: &[u8],
+    limit: Duration,
+) -> Result<(), StreamError> {
+    let write = write_frame(send, frame, limit.max(timers::MAX_SLOW_WAIT));
+    unless_silent(limit, || connection.counters().sent_bytes / BUSY_FACTOR, write).await?
+}
+
+/// Keep-alives and probes must not count as sending, so a connection has to send this many times the least progress.
+pub(super) const BUSY_FACTOR: u64 = 32;
 
 /// The next frame, which has to come.
 pub(super) async fn read_frame(frames: &mut Frames, limit: Duration) -> Result<Bytes, StreamError> {

@@ -87,6 +87,9 @@ pub(super) const SUSPECT_ALL_RESET: Duration = Duration::from_secs(60);
 pub(super) const DEAD_AFTER: Duration = Duration::from_secs(2);
 /// The connections of a peer that has been suspected for this long, plus some round trips, are given up. A new dial tries all addresses.
 pub(super) const GIVE_UP_AFTER: Duration = Duration::from_secs(8);
+/// If no peer answers, this node's link may be down. A peer that was given up is then dialed without a pause until it has been silent
+/// for so long. Its connection would have timed out then.
+pub(super) const OUTAGE_DIAL_TIME: Duration = Duration::from_secs(30);
 /// How long it is remembered that a peer's connection ended by a failure. The topics ask when they have lost the neighbor.
 pub(super) const FAILURE_TTL: Duration = Duration::from_secs(5);
 /// How often a suspected or awaited peer is probed.
@@ -102,6 +105,8 @@ pub(super) const PATH_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for a frame of bulk data, for which several members may wait behind a slow uplink.
 pub(super) const BULK_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+/// While a connection is busy, a response waits so long for its peer to take a frame. Eight streams that share 8 kB/s need less.
+pub(super) const MAX_SLOW_WAIT: Duration = Duration::from_secs(600);
 /// A peer that pauses for this long within a payload is probed.
 pub(super) const RESPONSE_PROBE_AFTER: Duration = Duration::from_secs(1);
 /// How long a control request waits for a connection.

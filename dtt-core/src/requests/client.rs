@@ -20,6 +20,9 @@ use crate::{
     wire::v2::{Reply, Wanted},
 };
 
+/// Releases up to 0.1.11 allow 30 s for each frame of a request, which a large frame exceeds on a slow link.
+const BODY_FRAME: usize = MAX_FRAME / 16;
+
 /// Why there is no response.
 #[derive(Debug)]
 pub(crate) enum Failure {
@@ -142,7 +145,7 @@ pub(crate) async fn connect(
 
 /// Writes the request, and keeps the stream open: its end says that nobody waits for the response anymore.
 async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible {
-    for piece in content.chunks(MAX_FRAME) {
+    for piece in content.chunks(BODY_FRAME) {
         let length = (piece.len() as u32).to_be_bytes();
         if send.write_all(&length).await.is_err() || send.write_all(piece).await.is_err() {
             break;

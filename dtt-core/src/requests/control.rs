@@ -17,6 +17,7 @@ impl ControlRequest for Call {
     const POLICY: Policy = Policy {
         max_follow_up: MAX_FRAME,
         open_timeout: Duration::MAX,
+        reports_progress: true,
         keeps_connection: true,
         has_side_effects: true,
         ..Policy::BULK

@@ -21,9 +21,10 @@ use super::{control::Call, timers, window::Windows};
 use crate::{
     base::{
         error::{Error, Result},
+        silence::MIN_PROGRESS,
         sync::Unpoisoned,
         task::Spawner,
-        time::timeout,
+        time::{Instant, timeout, timeout_at},
     },
     peers::{FollowUp, Handlers},
     stats::Counter,
@@ -282,12 +283,21 @@ impl RequestServer {
         let Some(_permit) = self.admit(author, length) else { return Some(Err(Reply::Busy)) };
 
         let mut content = BytesMut::new();
+        let mut deadline = Instant::now() + timers::BODY_TIMEOUT;
+        let mut counted = 0;
         while content.len() < length {
-            let Ok(part) = timeout(timers::FRAME_TIMEOUT, more.next()).await else {
+            let Ok(part) = timeout_at(deadline, more.next()).await else {
                 tracing::debug!(target: "dtt::topic", "a request body timed out");
                 return None;
             };
-            content.extend_from_slice(&part??);
+            let part = part??;
+            content.extend_from_slice(&part);
+
+            // An empty part says that a long frame is still arriving.
+            if part.is_empty() || content.len() >= counted + MIN_PROGRESS as usize {
+                counted = content.len();
+                deadline = Instant::now() + timers::BODY_TIMEOUT;
+            }
         }
         if content.len() > length {
             return None;
@@ -388,6 +398,25 @@ mod tests {
 
     fn poll<T>(future: impl Future<Output = T>) -> Option<T> {
         tokio::task::unconstrained(future).now_or_never()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_may_be_slow_but_not_trickle() {
+        for (part, is_handled) in [(1000, true), (999, false)] {
+            let incoming = Arc::new(RequestServer::new(100_000, Arc::default()));
+            let mut requests = incoming.take();
+            let slow_part = move |_| async move {
+                crate::base::time::sleep(timers::BODY_TIMEOUT - std::time::Duration::from_secs(1)).await;
+                Some(Bytes::from(vec![0; part]))
+            };
+            let more = stream::iter(0..10).then(slow_part).chain(stream::pending()).boxed();
+            let mut answer = incoming.answer(SecretKey::from_bytes(&[1; 32]).public(), Call(10 * part as u64), more);
+            let has_reached_handler = tokio::select! {
+                Some(_) = requests.next() => true,
+                _ = answer.next() => false,
+            };
+            assert_eq!(has_reached_handler, is_handled);
+        }
     }
 
     #[tokio::test]

@@ -17,8 +17,8 @@ pub(super) const WINDOW_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a request waits for a handler, in case the application is still starting.
 pub(super) const HANDLER_WAIT: Duration = Duration::from_secs(1);
-/// How long the next part of a request may take.
-pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a request's content may be silent.
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Between requests to a member that declines them. All calls share it, so a long queue costs a busy member no more than a short one.
 pub(super) const RETRY: Backoff = Backoff::doubling(Duration::from_millis(20), Duration::from_millis(500));

@@ -27,7 +27,7 @@ pub(crate) use self::memory::{
 #[cfg(feature = "net")]
 pub(crate) use self::{
     files::disk,
-    log::{Batch, CloseGuard, Damaged, Downloads, Log, LogReader, Serving, Status, backup, check, copy_into},
+    log::{Batch, CloseGuard, Damaged, Log, LogReader, Serving, Status, backup, check, copy_into},
     memory::entry::Entry,
     proto::{Begun, Day, Has, from_frame, to_frames},
 };

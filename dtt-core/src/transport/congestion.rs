@@ -2,10 +2,12 @@
 //!
 //! The window reacts to loss as in the QUIC library, so a flow takes the same share of a link. Two rules differ, and both only matter
 //! to a message that is sent after a pause.
+//!
+//! The controller also records the single round trips, since the library reports only their average, which takes seconds to show a queue.
 
 #[cfg(not(target_family = "wasm"))]
 use std::time::Instant;
-use std::{any::Any, sync::Arc};
+use std::{any::Any, sync::Arc, time::Duration};
 
 #[cfg(target_family = "wasm")]
 use n0_future::time::Instant;
@@ -13,6 +15,8 @@ use noq_proto::{
     RttEstimator,
     congestion::{Controller, ControllerFactory, ControllerMetrics, CubicConfig},
 };
+
+use crate::base::congestion::Delays;
 
 /// The library's pacer spreads a window over most of a round trip, in bursts of at most 10 ms. At 100 ms, the first burst is one packet.
 /// With this factor it is the initial window, which RFC 9002 (7.7) allows as a burst.
@@ -35,11 +39,36 @@ struct MessageCubic {
     last_sent: Option<Instant>,
     /// When the last packet was sent that left the window full.
     filled_window: Option<Instant>,
+    least_round_trip: Duration,
+    /// When the last acknowledgment came, and its round trip.
+    last_ack: Option<(Instant, Duration)>,
+    /// Since when packets are under way without any acknowledgment.
+    unanswered_since: Option<Instant>,
+}
+
+/// `None` for another controller, and before the first acknowledgment.
+#[expect(clippy::disallowed_methods, reason = "the library's type of time")]
+pub(super) fn delays(controller: Box<dyn Controller>) -> Option<Delays> {
+    controller.into_any().downcast::<MessageCubic>().ok()?.delays(Instant::now())
 }
 
 impl MessageCubic {
     fn new(now: Instant, mtu: u16) -> Self {
-        Self { cubic: Arc::new(CubicConfig::default()).build(now, mtu), last_sent: None, filled_window: None }
+        Self {
+            cubic: Arc::new(CubicConfig::default()).build(now, mtu),
+            last_sent: None,
+            filled_window: None,
+            least_round_trip: Duration::MAX,
+            last_ack: None,
+            unanswered_since: None,
+        }
+    }
+
+    fn delays(&self, now: Instant) -> Option<Delays> {
+        let (acknowledged_at, latest) = self.last_ack?;
+        let unanswered = now.saturating_duration_since(self.unanswered_since.unwrap_or(now));
+        let age = now.saturating_duration_since(acknowledged_at);
+        Some(Delays { least: self.least_round_trip, latest, age, unanswered })
     }
 
     /// The library's window grows only if data is waiting when an acknowledgment comes. It then stays just below the size of a message,
@@ -55,12 +84,25 @@ impl Controller for MessageCubic {
         self.cubic.on_sent(now, bytes, largest_pn);
     }
 
+    /// The library calls this only for packets that ask for an acknowledgment.
+    fn on_packet_sent(&mut self, now: Instant, _bytes: u16, _pn: u64) {
+        self.unanswered_since.get_or_insert(now);
+    }
+
+    fn on_end_acks(&mut self, now: Instant, in_flight: u64, _app_limited: bool, _largest_acked: Option<u64>) {
+        self.unanswered_since = (in_flight > 0).then_some(now);
+    }
+
     fn on_cwnd_limited(&mut self) {
         self.filled_window = self.last_sent;
         self.cubic.on_cwnd_limited();
     }
 
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, pn: u64, app_limited: bool, rtt: &RttEstimator) {
+        let round_trip = now.saturating_duration_since(sent);
+        self.least_round_trip = self.least_round_trip.min(round_trip);
+        self.last_ack = Some((now, round_trip));
+
         let app_limited = app_limited && !self.has_filled_window(sent);
         self.cubic.on_ack(now, sent, bytes, pn, app_limited, rtt);
     }
@@ -112,8 +154,6 @@ impl Controller for MessageCubic {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[expect(clippy::disallowed_methods, reason = "the library's type of time")]

@@ -182,6 +182,10 @@ impl Transport for Pinned {
         counters(&self.quic.stats())
     }
 
+    fn delays(&self) -> Option<crate::base::congestion::Delays> {
+        super::congestion::delays(self.quic.congestion_state(iroh::endpoint::PathId::ZERO)?)
+    }
+
     fn paths(&self) -> Vec<Path> {
         vec![Path { round_trip: self.current_round_trip(), ..self.path.clone() }]
     }

@@ -14,6 +14,8 @@ use iroh::{
 };
 use iroh_gossip::net::GOSSIP_ALPN;
 
+use super::congestion;
+use crate::base::congestion::Delays;
 use crate::base::connection::{
     Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Transport, WeakTransport, WriteError,
 };
@@ -54,6 +56,8 @@ pub(super) fn counters(stats: &quic::ConnectionStats) -> Counters {
         sent: tx.stream + tx.datagram + tx.ping + tx.immediate_ack,
         datagrams: tx.datagram,
         stream: rx.stream + tx.stream,
+        received_bytes: stats.udp_rx.bytes,
+        sent_bytes: stats.udp_tx.bytes,
     }
 }
 
@@ -128,6 +132,12 @@ impl Transport for quic::Connection {
 
     fn counters(&self) -> Counters {
         counters(&self.stats())
+    }
+
+    fn delays(&self) -> Option<Delays> {
+        let paths = self.paths();
+        let path = paths.iter().find(|path| path.is_selected()).or_else(|| paths.iter().next())?;
+        congestion::delays(self.congestion_state(path.id())?)
     }
 
     fn paths(&self) -> Vec<Path> {

@@ -49,9 +49,10 @@ impl Client {
     async fn follow(&self, peer: EndpointId, watch: WatchValues) -> Result<Infallible, StreamError> {
         let (requests, follow_up) = mpsc::unbounded_channel();
         let is_replaced = || self.values.read(|machine| !machine.has_link(self.link));
-        let mut response = self.control.call_unless_replaced(peer, watch, follow_up, is_replaced).await?;
-
         let mut timer = ResponseTimer::new(&self.control.peers, peer, timers::RESPONSE_TIMEOUT);
+        let mut response =
+            self.control.call_unless_replaced(peer, watch, follow_up, timer.received(), is_replaced).await?;
+
         let wakeup = self.values.wakeup(self.link);
         loop {
             let awaits_response = self.values.update(|machine| {

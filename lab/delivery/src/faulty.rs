@@ -140,6 +140,7 @@ impl Faulty {
                 has_earlier_ids: false,
                 wants_storing: false,
                 serial: None,
+                wants_routes: false,
                 ack_mode: Default::default(),
             }
             .to_bytes(),

@@ -1,6 +1,9 @@
 //! Messages that wait for their payloads.
 
-use std::collections::hash_map::Entry;
+use std::{
+    collections::hash_map::Entry,
+    sync::{Arc, Mutex},
+};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -9,7 +12,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::DeliveryDriver;
 use crate::{
-    base::ids::{PeerId, SessionId},
+    base::{
+        ids::{PeerId, SessionId},
+        silence::MIN_PROGRESS,
+        sync::Unpoisoned,
+        time::Instant,
+    },
     delivery::{
         control::GetPayload,
         replica::{Arrival, Download, Progress, Stop, Verified},
@@ -88,16 +96,25 @@ impl DeliveryDriver {
         let dht = self.dht.clone();
         let fetch = async move {
             let control = &control;
-            let received = &delivery.received_bytes;
+            let counters = &[delivery.received_bytes.clone(), Arc::default()];
+            // The count of this download's bytes at its last progress, and the time of that.
+            let last_bytes = Mutex::new((0, None));
             let plan = |progress: &Progress| {
                 let has_author_left = control.auth.has_left(&id.author);
-                let download = Download { id, number, source, has_author_left, is_online: dht.is_reached() };
+                let (counted, counted_at) = &mut *last_bytes.lock().unpoisoned();
+                if counters[1].get() >= *counted + MIN_PROGRESS {
+                    *counted = counters[1].get();
+                    *counted_at = Some(Instant::now());
+                }
+
+                let silent_for = counted_at.map(|at| at.elapsed());
+                let download =
+                    Download { id, number, source, has_author_left, is_online: dht.is_reached(), silent_for };
                 delivery.update(|replica| replica.plan_download(&download, progress))
             };
             let request = |peer: PeerId, more| async move {
                 let peer = EndpointId::from_bytes(&peer).ok()?;
-                let response =
-                    control.call_counted(peer, &GetPayload(payload), Some(more), Some(received.clone())).await;
+                let response = control.call_counted(peer, &GetPayload(payload), Some(more), counters.to_vec()).await;
                 response.ok().map(Response::frames)
             };
             let result = token.run_until_cancelled(delivery.payloads.fetch((id, number), payload, plan, request)).await;

@@ -100,6 +100,7 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
                 has_earlier_ids: false,
                 wants_storing: false,
                 serial: None,
+                wants_routes: false,
                 ack_mode: AckMode::Prompt,
             };
             Request::Watch(watch.to_bytes())

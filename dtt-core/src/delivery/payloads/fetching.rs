@@ -26,7 +26,7 @@ use crate::{
         time::{Instant, sleep},
     },
     delivery::{
-        replica::{Progress, Provider, Stop},
+        replica::{Progress, Provider, Share, Stop},
         timers,
     },
     wire::v2::Part,
@@ -62,6 +62,10 @@ struct Plan {
     backoffs: HashMap<PeerId, Instant>,
     /// Holders whose last response was empty or wrong.
     refused: BTreeSet<PeerId>,
+    /// How many open requests of each peer exceed its share, and have to end.
+    surplus: HashMap<PeerId, usize>,
+    /// The peers that are not asked for late pieces.
+    congested: BTreeSet<PeerId>,
 }
 
 #[derive(Clone, Copy)]
@@ -93,6 +97,14 @@ enum Offer {
 struct Violation(&'static str);
 
 impl Plan {
+    /// Takes in the scheduler's providers. `busy` has the peer of each open request.
+    fn follow(&mut self, providers: &[Provider], busy: &[PeerId]) {
+        self.has_one_source = providers.len() == 1;
+        let limited = providers.iter().filter(|it| it.share != Share::Full);
+        self.congested = limited.clone().map(|it| it.peer).collect();
+        self.surplus = limited.map(|it| (it.peer, open_requests(it, busy).saturating_sub(most_requests(it)))).collect();
+    }
+
     /// The piece that a member is asked for next: the rarest one that nobody was asked for, or else one that is late.
     fn choose(&self, peer: PeerId, offers: &Offers, parts: &Parts) -> Option<usize> {
         let count = offers.pieces.len();
@@ -109,7 +121,19 @@ impl Plan {
         };
 
         let rarest = lacking.clone().filter(is_new).min_by_key(|number| self.offers[*number]);
-        rarest.or_else(|| lacking.find(is_late))
+        rarest.or_else(|| lacking.find(is_late).filter(|_| !self.congested.contains(&peer)))
+    }
+}
+
+fn open_requests(provider: &Provider, busy: &[PeerId]) -> usize {
+    busy.iter().filter(|peer| **peer == provider.peer).count()
+}
+
+fn most_requests(provider: &Provider) -> usize {
+    match provider.share {
+        Share::Full => CONCURRENT_REQUESTS,
+        Share::One => 1,
+        Share::None => 0,
     }
 }
 
@@ -130,6 +154,8 @@ where
             has_one_source: false,
             backoffs: HashMap::new(),
             refused: BTreeSet::new(),
+            surplus: HashMap::new(),
+            congested: BTreeSet::new(),
         };
         Self { payload, request, plan: plan.into() }
     }
@@ -141,7 +167,7 @@ where
         let mut parts = self.payload.parts.subscribe();
         loop {
             let providers = providers(&self.progress())?;
-            self.plan().has_one_source = providers.len() == 1;
+            self.plan().follow(&providers, &busy);
             while let Some(provider) = self.next_provider(&providers, &busy) {
                 busy.push(provider.peer);
                 responses.push(self.get_from(provider));
@@ -182,9 +208,24 @@ where
         }
         // A peer that cannot be asked now keeps its share.
         let share = (CONCURRENT_REQUESTS / providers.len().max(1)).clamp(1, useful);
-        let open_requests = |it: &Provider| busy.iter().filter(|busy| **busy == it.peer).count();
         let is_in_backoff = |it: &Provider| plan.backoffs.get(&it.peer).is_some_and(|until| *until > Instant::now());
-        providers.iter().copied().filter(|it| !is_in_backoff(it) && open_requests(it) < share).min_by_key(open_requests)
+        let has_room = |it: &Provider| open_requests(it, busy) < share.min(most_requests(it));
+        providers
+            .iter()
+            .copied()
+            .filter(|it| !is_in_backoff(it) && has_room(it))
+            .min_by_key(|it| open_requests(it, busy))
+    }
+
+    /// Waits until one of a peer's requests has to end, and lets the caller's be that one.
+    async fn becomes_surplus(&self, peer: PeerId) {
+        loop {
+            sleep(timers::TICK).await;
+            if let Some(surplus @ 1..) = self.plan().surplus.get_mut(&peer) {
+                *surplus -= 1;
+                return;
+            }
+        }
     }
 
     /// Gets pieces from a member until its response ends. Returns the member.
@@ -199,7 +240,12 @@ where
             offers.next = Some(0);
         }
 
-        let pause = match self.download(provider, &mut offers).await {
+        let ended = tokio::select! {
+            biased;
+            ended = self.download(provider, &mut offers) => ended,
+            () = self.becomes_surplus(peer) => Ok(()),
+        };
+        let pause = match ended {
             Ok(()) => timers::FETCH_BACKOFF,
             Err(Violation(reason)) => {
                 self.plan().refused.insert(peer);
@@ -223,7 +269,7 @@ where
         peer
     }
 
-    async fn download(&self, Provider { peer, is_holder }: Provider, offers: &mut Offers) -> Result<(), Violation> {
+    async fn download(&self, Provider { peer, is_holder, .. }: Provider, offers: &mut Offers) -> Result<(), Violation> {
         let (wants, more) = mpsc::unbounded_channel();
         if is_holder && self.is_only_source(peer) {
             let all = 0..offers.pieces.len();

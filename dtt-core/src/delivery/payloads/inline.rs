@@ -2,17 +2,15 @@
 //!
 //! No hashes come with them, so only the whole payload can be verified, and none of it is served before that.
 
-use std::sync::Arc;
-
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use tokio::sync::watch;
 
-use super::{payload::Parts, resuming};
+use super::{Payloads, payload::Parts};
 use crate::{
     base::ranges::Ranges,
     config::MAX_PAYLOAD,
-    store::{Begun, Downloads, Log, Stored},
+    store::{Begun, Stored},
     wire::v2::Detached,
 };
 
@@ -51,7 +49,7 @@ pub(crate) fn frames(message: Stored, max_frame: usize, partials: &[Begun]) -> V
 
 /// Reads the payload behind an envelope. `partials` has the partial downloads that this node listed in its request.
 pub(crate) async fn read(
-    log: Option<&Arc<Log>>,
+    payloads: &Payloads,
     frames: &mut (impl Stream<Item = Bytes> + Unpin),
     payload: &Detached,
     partials: &[Begun],
@@ -80,16 +78,15 @@ pub(crate) async fn read(
                 has_progress |= parts.send_if_modified(|parts| parts.add(number as usize, piece));
             }
         }
-        if let Some(log) = log.filter(|_| is_accepted && is_resumed) {
-            resuming::restore(log, payload, &parts, |_, _| true).await;
+        if is_accepted && is_resumed {
+            payloads.unfinished.restore(payload, &parts, |_, _| true).await;
         }
         true
     };
 
-    let is_done = resuming::run(log, payload, &parts, transfer).await;
+    let is_done = if is_accepted { payloads.unfinished.run(payload, &parts, transfer).await } else { transfer.await };
     if !is_done {
-        let is_resumable = has_progress && log.is_some() && Downloads::keeps_pieces(payload);
-        return if is_resumable { Transfer::Part } else { Transfer::Wrong };
+        return if has_progress { Transfer::Part } else { Transfer::Wrong };
     }
     if !is_accepted {
         return Transfer::TooLarge;

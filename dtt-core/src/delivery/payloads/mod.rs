@@ -1,6 +1,6 @@
 //! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has while the rest
 //! still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here. While logs are compared,
-//! pieces are sent unsolicited (`inline.rs`). `resuming.rs` stores the pieces in both cases.
+//! pieces are sent unsolicited (`inline.rs`). `resuming.rs` keeps the pieces of every unfinished transfer.
 //!
 //! This folder only transfers pieces. The replica's backlog decides how long a payload is held, and its scheduler whom to ask.
 
@@ -25,6 +25,7 @@ use self::{
     cache::Cache,
     fetching::Fetching,
     payload::{Parts, Payload},
+    resuming::Unfinished,
     serving::{REQUEST_COST, Serving},
     window::{MAX_WEIGHT, Window, weight},
 };
@@ -36,13 +37,13 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         sync::Unpoisoned,
-        time::{Instant, timeout, timeout_at},
+        time::{Instant, timeout_at},
         weak_map::WeakMap,
     },
     peers::FollowUp,
     stats::Counter,
-    store::Log,
-    wire::v2::Detached,
+    store::{Begun, Log},
+    wire::v2::{Detached, Envelope},
 };
 
 /// Concurrent fetches of large payloads. Small ones count by their weight.
@@ -51,7 +52,7 @@ const MAX_FETCHES: usize = 32;
 #[derive(Debug)]
 pub(crate) struct Payloads {
     max: usize,
-    log: Option<Arc<Log>>,
+    unfinished: Unfinished,
     cache: Mutex<Cache>,
     /// Notified of each payload that is kept.
     inserted: Notify,
@@ -66,7 +67,7 @@ impl Payloads {
     pub(crate) fn new(max: usize) -> Self {
         Self {
             max,
-            log: None,
+            unfinished: Unfinished::new(None),
             cache: Cache::new(max).into(),
             inserted: Notify::new(),
             fetches: Semaphore::new(MAX_FETCHES * MAX_WEIGHT),
@@ -78,7 +79,7 @@ impl Payloads {
 
     /// Downloads are resumed from this log.
     pub(crate) fn with_log(self, log: Option<Arc<Log>>) -> Self {
-        Self { log, ..self }
+        Self { unfinished: Unfinished::new(log), ..self }
     }
 
     /// The largest payload, in bytes.
@@ -98,6 +99,39 @@ impl Payloads {
         self.keep_whole(payload, Parts::all(hashes, content));
         self.fetched.add(1);
         true
+    }
+
+    /// Ends an open download of a payload that has been pushed after its envelope had come in another way.
+    pub(crate) fn complete_download(&self, payload: Detached, pushed: &Bytes) {
+        let is_awaited = self.get(&payload).is_some_and(|it| it.is_downloading());
+        if is_awaited && Detached::of(pushed).0 == payload {
+            self.load(pushed);
+        }
+    }
+
+    /// Uses a push that was a duplicate, or was interrupted. `content` is the envelope, and what has come of its payload.
+    pub(crate) fn take_unused_push(&self, content: &Bytes) {
+        let envelope = Envelope::without_payload(content);
+        if envelope.len() == content.len() {
+            return;
+        }
+        let payload = Envelope::of_log(&envelope).and_then(|envelope| Detached::from_bytes(&envelope.payload));
+        let Some(payload) = payload.filter(|it| it.length <= self.max as u64) else { return };
+
+        let pushed = content.slice(envelope.len()..);
+        self.complete_download(payload, &pushed);
+        if self.get(&payload).is_some_and(|it| it.parts.borrow().are_whole()) {
+            return;
+        }
+        // A request has to leave something to send, so the last piece is never kept.
+        let whole_pieces = pushed.len().min(payload.length.saturating_sub(1) as usize) / Detached::PIECE;
+        let piece = |number: usize| (number as u64, pushed.slice(number * Detached::PIECE..).split_to(Detached::PIECE));
+        self.unfinished.keep_in_memory(payload, (0..whole_pieces).map(piece).collect());
+    }
+
+    /// The unfinished transfers, with the pieces that need not come again.
+    pub(crate) fn partials(&self) -> Vec<Begun> {
+        self.unfinished.partials()
     }
 
     /// Received and total bytes of the fetches in progress.
@@ -130,6 +164,7 @@ impl Payloads {
 
     /// Also completes a fetch of the payload, for which other members may be waiting.
     fn keep_whole(&self, payload: Detached, all: Parts) {
+        self.unfinished.forget_in_memory(&payload);
         match self.get(&payload).filter(Payload::is_downloading) {
             Some(existing) => existing.parts.send_modify(|parts| {
                 parts.hashes = all.hashes;
@@ -197,7 +232,7 @@ impl Payloads {
         // Boxed, so that the many futures that wait for a permit stay small.
         let fetch = Box::pin(async {
             // A history may repeat what the log has.
-            if let Some(log) = self.log.as_ref().filter(|log| log.index(|held| held.contains(&id, number)))
+            if let Some(log) = self.unfinished.log.as_ref().filter(|log| log.index(|held| held.contains(&id, number)))
                 && let Some((_, content)) = log.reader().payload(wanted).await
             {
                 return Ok(content);
@@ -234,10 +269,10 @@ impl Payloads {
         let fetching = Fetching::new(&payload, request);
         let mut result = Err(Stop::Failed);
         let transfer = async {
-            result = timeout(payload.transfer_timeout(), fetching.run(providers)).await.unwrap_or(result);
+            result = fetching.run(providers).await;
             result.is_ok()
         };
-        resuming::run(self.log.as_ref(), &wanted, &payload.parts, transfer).await;
+        self.unfinished.run(&wanted, &payload.parts, transfer).await;
         result?;
 
         std::mem::forget(given_up);

@@ -120,7 +120,7 @@ fn cut(whole: &Bytes) -> Vec<Option<Bytes>> {
 }
 
 impl Payload {
-    /// The timeout of a fetch or a response. It assumes at least 4 KiB/s, since a slower transfer would block others.
+    /// How long a response may keep the payload in memory. A slower peer asks again.
     pub(super) fn transfer_timeout(&self) -> Duration {
         Duration::from_secs(60 + self.payload.length / 4096)
     }

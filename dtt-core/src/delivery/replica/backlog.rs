@@ -100,6 +100,17 @@ impl Backlog {
         }
     }
 
+    /// A neighbor asks to get no gossip, or takes that back.
+    pub(super) fn set_gossip_paused(&mut self, peer: &PeerId, is_paused: bool) {
+        let Some(neighbor) = self.neighbors.get_mut(peer) else { return };
+        let was_paused = std::mem::replace(&mut neighbor.has_paused_gossip, is_paused);
+        if is_paused != was_paused {
+            for queue in self.queues.values_mut().filter(|queue| queue.readers.contains_key(peer)) {
+                queue.may_be_skipped = true;
+            }
+        }
+    }
+
     pub(super) fn has_neighbor(&self, peer: &PeerId) -> bool {
         self.neighbors.contains_key(peer)
     }
@@ -331,7 +342,7 @@ impl Backlog {
         self.queues.get(id).is_some_and(|queue| {
             let of_fastest = self.least_lag(now, queue).max(self.least_gossip_lag(now, queue));
             let lag = if self.waits { self.awaited_lag(now, queue).max(of_fastest) } else { of_fastest };
-            lag > 0 && (queue.may_be_skipped || self.neighbors.values().any(|it| it.flow == Flow::Fetching))
+            lag > 0 && (queue.may_be_skipped || self.neighbors.values().any(|it| it.flow.is_fetching()))
         })
     }
 
@@ -401,8 +412,8 @@ impl Backlog {
             && now >= progress_at + ms(timers::BACKLOG_TIMEOUT)
         {
             self.by_progress.pop_first();
-            let downloaded_at =
-                self.neighbors.get(&peer).and_then(|it| it.downloaded_at).filter(|at| *at > progress_at);
+            let downloaded_at = self.neighbors.get(&peer).and_then(Neighbor::last_download);
+            let downloaded_at = downloaded_at.filter(|at| *at > progress_at);
             match downloaded_at.zip(self.queues.get_mut(&id).and_then(|queue| queue.readers.get_mut(&peer))) {
                 Some((at, (_, progress_at))) => {
                     *progress_at = at;
@@ -422,7 +433,11 @@ impl Backlog {
         let change = |(peer, neighbor): (&PeerId, &Neighbor)| {
             // One that has stopped may be paused, and then only gossip reaches it.
             let is_fetching = now < neighbor.active_until && self.busy_queues().any(|queue| is_behind(peer, queue));
-            let flow = if is_fetching { Flow::Fetching } else { Flow::Buffered };
+            let flow = match (neighbor.has_paused_gossip, is_fetching) {
+                (true, _) => Flow::Paused,
+                (false, true) => Flow::Fetching,
+                (false, false) => Flow::Buffered,
+            };
             (flow != neighbor.flow).then_some((*peer, flow))
         };
         let changes: Vec<_> =

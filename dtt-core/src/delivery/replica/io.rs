@@ -184,7 +184,7 @@ pub(crate) enum WantEnd {
     Limited,
     /// It has brought a part of a payload, and a retry continues from there.
     Resumable,
-    /// It timed out within a payload, and a retry gets more time.
+    /// It timed out within a payload, or on a busy connection. A retry gets more time.
     Slow,
     Failed,
 }
@@ -211,6 +211,8 @@ pub(crate) enum Action {
         id: SessionId,
         number: u64,
     },
+    /// Tests the speed of this node's link with a burst to a peer, and passes the result to `Replica::note_burst`.
+    Burst(TaskId),
     /// Ends the task with this number.
     Cancel(u64),
     /// A keeper has advertised this address.
@@ -236,7 +238,7 @@ pub(crate) enum Output {
 /// Whether a watcher's next frame may wait for further changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
-    /// The watcher will probably say first that it has the messages, and then needs no frame.
+    /// The watcher will probably say first that it has the messages, and then needs no frame. Or its path is congested.
     Deferred,
     #[default]
     Batched,

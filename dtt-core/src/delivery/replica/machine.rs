@@ -12,6 +12,7 @@ mod leaves;
 mod legacy;
 mod linking;
 mod receiving;
+mod routing;
 mod searching;
 mod serving;
 mod uploading;
@@ -37,6 +38,7 @@ use super::{
     io::{Action, CallId, Demand, Output, Stamp, TableKind, TaskId, UnansweredMessages},
     ledger::Ledger,
     links::{Link, Links, OpenWant},
+    routes::Routes,
     scheduler::{Run, Scheduler},
     search::Search,
     startup::Startup,
@@ -75,6 +77,7 @@ pub(crate) struct Replica {
     host_stored_at: Millis,
     unreceived: Unreceived,
     download_reports: DownloadReports,
+    routes: Routes,
     startup: Startup,
     search: Search,
     demand: Demand,
@@ -203,6 +206,7 @@ impl Replica {
             host_stored_at: 0,
             unreceived: Unreceived::default(),
             download_reports: DownloadReports::default(),
+            routes: Routes::default(),
             startup: Startup::new(delivery.history()),
             search: Search::new(),
             demand: Demand::default(),
@@ -464,6 +468,7 @@ impl Replica {
             index: &mut self.index,
             links: &mut self.links,
             directory: &self.directory,
+            routes: &self.routes,
             now: self.now,
             offset: self.offset,
             awake_since: self.awake_since,

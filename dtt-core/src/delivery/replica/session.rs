@@ -116,8 +116,12 @@ pub(super) struct Session {
     /// When gossip last brought a message of the session, and from which neighbor.
     pub(super) gossiped_at: Option<Millis>,
     pub(super) source: PeerId,
+    /// When bytes of a pushed payload last came, before its end.
+    pub(super) pushed_at: Option<Millis>,
     /// Since when no link offers the next message.
     pub(super) stuck_since: Option<Millis>,
+    /// When a peer last had a route to that message.
+    pub(super) expected_at: Option<Millis>,
 }
 
 impl Session {

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use iroh::EndpointId;
 use iroh_gossip::{api, proto};
 
 use super::{Due, GossipDriver, frame};
 use crate::{
-    base::time::Instant,
+    base::{sync::Unpoisoned, time::Instant},
     gossip::{
         channel::{Broadcast, Content, OnPush},
         plumtree::{Gossip, Message, Output, Plumtree},
@@ -54,6 +55,11 @@ impl GossipDriver {
 
     /// Lets delivery know whether a neighbor is in the middle of a pushed payload.
     pub(super) fn note_arriving(&mut self, peer: EndpointId) {
+        let interrupted = self.links.get_mut(&peer).and_then(|link| link.interrupted.take());
+        if let Some(content) = interrupted.as_ref().and_then(frame::pushed_content) {
+            self.note_unused_push(content);
+        }
+
         let Some(partial) = self.links.get_mut(&peer).and_then(|link| link.take_partial_frame()) else { return };
         let session = frame::pushed_session(partial).filter(|_| self.neighbors.contains(&peer));
         self.inbox.neighborhood.send_if_modified(|it| {
@@ -63,6 +69,10 @@ impl GossipDriver {
             };
             false
         });
+    }
+
+    pub(super) fn note_unused_push(&self, content: Bytes) {
+        self.inbox.neighborhood.send_modify(|it| *it.unused_push.lock().unpoisoned() = Some(content));
     }
 
     fn send_tree(&mut self, to: EndpointId, message: Message, on_push: Option<&OnPush>) {

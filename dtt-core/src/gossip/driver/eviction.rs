@@ -70,7 +70,8 @@ impl GossipDriver {
             if waits {
                 self.common.peers.warn_of_stream_limit(peer);
             }
-            link.is_stalled().then_some((*peer, waits))
+            let is_stalled = link.is_stalled() && !link.excuse_slow_link(&self.common.peers);
+            is_stalled.then_some((*peer, waits))
         });
         for (peer, waits) in stalled.collect::<Vec<_>>() {
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a neighbor takes nothing");

@@ -91,3 +91,23 @@ async fn a_link_that_moves_is_not_stalled_while_its_old_stream_arrives() {
         assert_eq!(link.is_stalled(), is_stalled);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_withdrawal_loses_no_frame_that_nothing_would_repair() {
+    let mut context = Context::from_waker(std::task::Waker::noop());
+    for (has_carried_essential, is_reset) in [(false, true), (true, false)] {
+        let mut link = throttled(0.0, true);
+        if has_carried_essential {
+            link.send(vec![1; 10].into());
+        }
+        link.send_repairable(vec![2; 100].into());
+        assert!(link.poll_write(&mut context).is_pending());
+
+        link.forward(vec![3; 200].into());
+        link.send(vec![4; 20].into());
+        link.send_repairable(vec![5; 300].into());
+        assert_eq!(link.withdraw(), is_reset);
+        assert_eq!(Vec::from_iter(link.queue.iter().map(|(frame, _)| frame[0])), [4]);
+        assert_eq!(link.queued(), 20);
+    }
+}

@@ -24,6 +24,7 @@ use crate::{
         connection::{Connection, SendStream},
         overload::timeout_in_steps,
         probe, random,
+        silence::MIN_PROGRESS,
         sync::Unpoisoned,
         time::{Instant, sleep, timeout_at},
     },
@@ -74,7 +75,7 @@ impl Control {
         request: &R,
         follow_up: Option<FollowUpQueue>,
     ) -> Result<Response, StreamError> {
-        self.call_counted(peer, request, follow_up, None).await
+        self.call_counted(peer, request, follow_up, Vec::new()).await
     }
 
     /// Like [`Control::call`], for a kind with [`Policy::replaces_earlier`]. A request never opens its stream after its replacement.
@@ -85,6 +86,7 @@ impl Control {
         peer: EndpointId,
         mut request: R,
         follow_up: FollowUpQueue,
+        received: Arc<Counter>,
         is_replaced: impl Fn() -> bool,
     ) -> Result<Response, StreamError> {
         if let Some(serial) = request.serial() {
@@ -92,7 +94,7 @@ impl Control {
             last.number += 1;
             *serial = Some(*last);
         }
-        let mut call = Box::pin(self.call(peer, &request, Some(follow_up)));
+        let mut call = Box::pin(self.call_counted(peer, &request, Some(follow_up), vec![received]));
 
         future::poll_fn(|cx| {
             let _opening = self.opening.lock().unpoisoned();
@@ -104,13 +106,13 @@ impl Control {
         .await
     }
 
-    /// Like [`Control::call`], and adds the response's bytes to `received` as they arrive.
+    /// Like [`Control::call`], and adds the response's bytes to each counter of `received` as they arrive.
     pub(crate) async fn call_counted<R: ControlRequest>(
         &self,
         peer: EndpointId,
         request: &R,
         follow_up: Option<FollowUpQueue>,
-        received: Option<Arc<Counter>>,
+        received: Vec<Arc<Counter>>,
     ) -> Result<Response, StreamError> {
         let log = move |error: &StreamError| R::log_failure(peer, error);
         let established = self.connect_for::<R>(peer).await?;
@@ -193,17 +195,30 @@ struct Exchange {
     /// Has an item for each batch that was written. The response is read while a write waits.
     follow_ups: Fuse<BoxStream<'static, ()>>,
     count: usize,
-    received: Option<Arc<Counter>>,
+    received: Vec<Arc<Counter>>,
     _open_stream: OpenStream,
 }
 
 impl Exchange {
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, StreamError> {
         let mut deadline = Instant::now() + self.policy.frame_timeout;
+        let mut buffered = self.frames.read_buffer().len();
         let frame = loop {
-            let next = future::poll_fn(|cx| poll_frame(&mut self.frames, self.received.as_deref(), cx));
+            let count = |bytes| {
+                for counter in &self.received {
+                    counter.add(bytes);
+                }
+            };
+            let next = future::poll_fn(|cx| poll_frame(&mut self.frames, count, cx));
             tokio::select! {
-                frame = timeout_at(deadline, next) => break frame?.transpose()?,
+                frame = timeout_at(deadline, next) => {
+                    let before = std::mem::replace(&mut buffered, self.frames.read_buffer().len());
+                    let is_arriving = buffered >= before + MIN_PROGRESS as usize;
+                    if frame.is_ok() || !is_arriving {
+                        break frame?.transpose()?;
+                    }
+                    deadline = Instant::now() + self.policy.frame_timeout;
+                }
                 Some(()) = self.follow_ups.next() => deadline = Instant::now() + self.policy.frame_timeout,
                 () = sleep(timers::RESPONSE_PROBE_AFTER), if self.policy.probes => self.peers.probe(&self.peer, timers::RESPONSE_PROBE_AFTER),
             }

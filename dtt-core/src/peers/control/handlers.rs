@@ -7,16 +7,18 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
+    task::Poll,
 };
 
 use bytes::{Bytes, BytesMut};
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, stream};
 use iroh::EndpointId;
 
 use super::{
     newest::NewestRequests,
     request::{ControlRequest, FollowUp, Policy, ResponseBody},
 };
+use crate::base::silence::MIN_PROGRESS;
 use crate::peers::{
     framing::{Frames, StreamError},
     stream_auth::{Header, Proofs, StreamAuth},
@@ -40,9 +42,29 @@ impl Handler {
     ) -> Result<ResponseBody, StreamError> {
         frames.decoder_mut().set_max_frame_length(self.policy.max_follow_up);
         let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot read a follow-up");
+        let frames = if self.policy.reports_progress { with_progress(frames).boxed() } else { frames.boxed() };
         let more = frames.map(move |frame| frame.inspect_err(log).ok().map(BytesMut::freeze)).boxed();
         (self.respond)(peer, request, more).ok_or(StreamError::Malformed)
     }
+}
+
+/// See [`Policy::reports_progress`].
+fn with_progress(mut frames: Frames) -> impl Stream<Item = std::io::Result<BytesMut>> {
+    let mut reported = 0;
+    stream::poll_fn(move |cx| {
+        loop {
+            let polled = frames.poll_next_unpin(cx);
+            let buffered = frames.read_buffer().len();
+            match polled {
+                Poll::Ready(Some(Ok(frame))) if frame.is_empty() => {}
+                Poll::Pending if buffered < reported + MIN_PROGRESS as usize => return Poll::Pending,
+                polled => {
+                    reported = buffered;
+                    return if polled.is_pending() { Poll::Ready(Some(Ok(BytesMut::new()))) } else { polled };
+                }
+            }
+        }
+    })
 }
 
 /// Filled by a topic's features before it is joined.

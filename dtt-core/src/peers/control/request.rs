@@ -91,8 +91,10 @@ pub(crate) struct Policy {
     pub(crate) max_follow_up: usize,
     /// How long the client waits for the peer to allow another stream.
     pub(crate) open_timeout: Duration,
-    /// How long each frame of the response, and each frame that follows the request, may take.
+    /// How long the response may be silent, and how long each frame that follows the request may take.
     pub(crate) frame_timeout: Duration,
+    /// Whether the handler gets an empty follow-up each time that a part of a long frame has come. It then gets no other empty ones.
+    pub(crate) reports_progress: bool,
     /// Whether a peer is dialed for it.
     pub(crate) dials: bool,
     /// Whether the failure detector probes a peer that pauses in its response.
@@ -115,6 +117,7 @@ impl Policy {
         max_follow_up: MAX_REQUEST,
         open_timeout: timers::FRAME_TIMEOUT,
         frame_timeout: timers::FRAME_TIMEOUT,
+        reports_progress: false,
         dials: true,
         probes: false,
         keeps_connection: false,

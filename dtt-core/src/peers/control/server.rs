@@ -16,13 +16,14 @@ use super::{
 use crate::{
     base::{
         connection::{RecvStream, SendStream},
+        silence::unless_silent,
         sync::Unpoisoned,
         task,
         time::{sleep, timeout},
     },
     peers::{
         established::Established,
-        framing::{StreamError, frames, read_frame, write_frame},
+        framing::{BUSY_FACTOR, StreamError, frames, read_frame, write_response_frame},
         manager::Peers,
         nat_traversal::forwarding::Forwarder,
         stream_auth::{Header, Proofs},
@@ -159,9 +160,10 @@ impl Responder {
 
         let _in_use = policy.keeps_connection.then(|| self.peers.usage().request(self.peer));
         let Some(send) = stream else { return Ok(()) };
+        let connection = &self.established.connection;
         while let Some(frame) = response.next().await {
             let frame = frame.ok_or(StreamError::Refused("the handler gave up"))?;
-            if let Err(error) = write_frame(send, &frame, policy.frame_timeout).await {
+            if let Err(error) = write_response_frame(connection, send, &frame, policy.frame_timeout).await {
                 stream.take_if(|_| policy.has_side_effects);
                 return Err(error);
             }
@@ -172,7 +174,9 @@ impl Responder {
         if policy.is_subscription {
             arrived = Box::pin(self.peers.clone().elicit_ack(self.peer, arrived));
         }
-        let _ = timeout(timers::FRAME_TIMEOUT, arrived).await;
+        // If the peer cancels the request, QUIC discards the unsent rest only while this task holds the stream.
+        let sent_bytes = || connection.counters().sent_bytes / BUSY_FACTOR;
+        let _ = unless_silent(timers::FRAME_TIMEOUT, sent_bytes, timeout(timers::MAX_SLOW_WAIT, arrived)).await;
         Ok(())
     }
 

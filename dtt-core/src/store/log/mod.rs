@@ -36,7 +36,6 @@ pub(crate) use self::{
     backup::{backup, copy_into},
     checking::check,
     closing::CloseGuard,
-    partial::Downloads,
     reading::{Batch, Damaged, LogReader},
     serving::Serving,
     topic_log::{Log, Status},

@@ -1,4 +1,4 @@
-//! Partial downloads of large payloads, which resume after a restart.
+//! Partial downloads of payloads, which resume after a restart.
 
 use std::sync::Arc;
 
@@ -20,8 +20,6 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// Fetching a smaller payload again costs little.
-const MIN_LENGTH: u64 = 1 << 20;
 /// Beyond this, the oldest partial download is deleted.
 const MAX_PARTIALS: usize = 8;
 
@@ -38,11 +36,6 @@ impl Log {
 }
 
 impl Downloads<'_> {
-    /// Whether the pieces of a payload are kept as they come.
-    pub(crate) fn keeps_pieces(payload: &Detached) -> bool {
-        payload.length >= MIN_LENGTH
-    }
-
     /// The partial downloads.
     pub(crate) fn partials(&self) -> Vec<Begun> {
         self.log.partials.lock().unpoisoned().iter().map(|record| record.download.clone()).collect()

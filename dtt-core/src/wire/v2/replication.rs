@@ -23,6 +23,10 @@ pub const MAX_ADDRESS: usize = 1024;
 /// The most keys in [`Watch::only_authors`].
 pub const MAX_AUTHORS: usize = 256;
 
+/// The most sessions in [`Update::Routes`], and the most hops of each.
+pub const MAX_ROUTES: usize = 16;
+pub const MAX_HOPS: u8 = 6;
+
 pub const MAX_AUTHOR_ADDRESS: usize = 512;
 /// The greatest age, in milliseconds: about 140 years.
 pub const MAX_AGE: u64 = 1 << 42;
@@ -80,6 +84,9 @@ pub struct Watch {
     pub wants_storing: bool,
     #[serde(deserialize_with = "trailing::or_default")]
     pub serial: Option<Serial>,
+    /// Asks for [`Update::Routes`].
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub wants_routes: bool,
 }
 
 /// Tells which of an opener's watches is the later one. Two connections can deliver their requests in any order.
@@ -139,6 +146,24 @@ pub enum Update {
     Downloaded(u32),
     /// Whether the responder, a keeper, can store messages now. It cannot while it is paused or its disk fails. A watch begins with true.
     Storing(bool),
+    /// The late sessions that are on their way to the responder, and whether the responder asks the opener to send it no gossip. Each
+    /// frame replaces the one before. A watch begins without routes, and with gossip.
+    Routes(Vec<(SessionId, Route)>, bool),
+}
+
+/// How a session's next message is on its way to a member. The lesser route is the better one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Route {
+    pub fetcher: Fetcher,
+    /// How many links lie between the fetcher and the member.
+    pub hops: u8,
+}
+
+/// A member that gets a message from a holder. Keepers come first, since the author may be waiting for a confirmation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Fetcher {
+    pub lacks_log: bool,
+    pub id: PeerId,
 }
 
 /// Whether the sender of some Haves needs the receiver's Haves of the same messages.
@@ -367,6 +392,7 @@ impl Frame for Update {
                 keepers.len().max(suspected.len()).max(departed.len()) <= MAX_KEEPERS
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
             }
+            Self::Routes(routes, _) => routes.len() <= MAX_ROUTES && routes.iter().all(|(_, it)| it.hops <= MAX_HOPS),
             Self::Synced(Some(SearchStatus::Ended { age_ms, .. })) => *age_ms <= MAX_AGE,
             Self::Synced(_) | Self::CaughtUp | Self::Downloaded(_) | Self::Storing(_) => true,
         }

@@ -16,7 +16,7 @@ use bytes::{Buf, Bytes};
 use dtt_core::{
     EndpointId,
     simulation::{
-        Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Transport, WeakTransport, WriteError,
+        Closed, Connection, Counters, Delays, Path, RecvStream, SendStream, Sink, Transport, WeakTransport, WriteError,
         tunnel_address,
     },
 };
@@ -33,6 +33,7 @@ use super::{
     network::{Socket, Status},
     stream::{Inbound, Pipe, WINDOW},
     tampering::Rewriter,
+    weak_link::{Line, PACKET, Unsent},
 };
 
 /// iroh's idle timeout of a path.
@@ -51,7 +52,8 @@ enum Packet {
     End(SharedPipe, bool),
     Stop(SharedPipe),
     Datagram(Bytes),
-    Ack,
+    /// It names the time at which the newest acknowledged packet was sent.
+    Ack(Instant),
     Close(Bytes),
 }
 
@@ -64,15 +66,30 @@ struct Side {
     id: EndpointId,
     /// Its number among the contacts of the network.
     contact: usize,
-    /// Packets on their way here, each with the time of its arrival.
-    in_flight: Mutex<VecDeque<(Instant, Packet)>>,
+    /// Packets on their way here, each with the times of its sending and of its arrival.
+    in_flight: Mutex<VecDeque<(Instant, Instant, Packet)>>,
+    round_trips: Mutex<RoundTrips>,
     sent: Notify,
+    /// The bytes and ends of streams that wait at the other end for a weak link, by the address of their pipe.
+    unsent: Mutex<Unsent<usize, Packet>>,
+    written: Notify,
     closed: watch::Sender<Option<Closed>>,
     counters: Mutex<Counters>,
     pipes: Mutex<Vec<Weak<Mutex<Pipe>>>>,
     uni: Inbound<(u64, SharedPipe)>,
     bi: Inbound<(SharedPipe, SharedPipe)>,
     datagrams: Inbound<Bytes>,
+}
+
+/// What one end has measured.
+#[derive(Default)]
+struct RoundTrips {
+    /// When the last acknowledgment came, and its round trip.
+    latest: Option<(Instant, Duration)>,
+    /// The average of the time that weak links have added.
+    smoothed_queue: Duration,
+    last_sent: Option<Instant>,
+    unanswered_since: Option<Instant>,
 }
 
 /// The handle of one end. Its streams hold it, too.
@@ -103,14 +120,86 @@ impl Side {
         }
     }
 
-    fn enqueue(&self, packet: Packet) {
+    fn weak_lines(&self, from: &Self) -> Vec<Arc<Line>> {
+        self.socket.network.weak_lines(from.socket.machine, self.socket.machine)
+    }
+
+    /// Takes a packet that the other end has written.
+    fn accept(&self, from: &Self, packet: Packet) {
+        if self.weak_lines(from).is_empty() {
+            return self.enqueue(from, packet);
+        }
+
+        let mut unsent = lock(&self.unsent);
+        match packet {
+            Packet::Data(pipe, mut bytes) => {
+                let packets = unsent.of_stream(address_of(&pipe));
+                // QUIC fills a packet with several writes.
+                if let Some(Packet::Data(_, last)) = packets.back_mut() {
+                    let added = bytes.split_to(bytes.len().min(PACKET - last.len()));
+                    *last = [&last[..], &added].concat().into();
+                }
+                while !bytes.is_empty() {
+                    packets.push_back(Packet::Data(pipe.clone(), bytes.split_to(bytes.len().min(PACKET))));
+                }
+            }
+            Packet::End(ref pipe, true) => unsent.of_stream(address_of(pipe)).push_back(packet),
+            Packet::End(ref pipe, false) => {
+                unsent.discard(&address_of(pipe));
+                self.enqueue(from, packet);
+            }
+            _ => self.enqueue(from, packet),
+        }
+        self.written.notify_one();
+    }
+
+    /// Moves the streams' packets of `from` onto the weak links as those have room.
+    async fn transmit(self: Arc<Self>, from: Arc<Self>) {
+        let mut changed = self.socket.network.changed.subscribe();
+        loop {
+            if lock(&self.unsent).is_empty() {
+                self.written.notified().await;
+                continue;
+            }
+            _ = changed.wait_for(|()| self.socket.reaches(&from.socket, self.is_tunneled)).await;
+            for line in self.weak_lines(&from) {
+                line.wait_for_room().await;
+            }
+            let packet = lock(&self.unsent).pop();
+            if let Some(packet) = packet {
+                self.enqueue(&from, packet);
+            }
+        }
+    }
+
+    /// Sends a packet of the other end.
+    fn enqueue(&self, from: &Self, packet: Packet) {
         let size = if let Packet::Data(_, bytes) = &packet { bytes.len() as u32 } else { 0 };
+        let mut counters = lock(&from.counters);
+        counters.sent += u64::from(matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)));
+        counters.stream += u64::from(matches!(packet, Packet::Data(..) | Packet::End(..)));
+        counters.datagrams += u64::from(matches!(packet, Packet::Datagram(_)));
+
+        counters.sent_bytes += u64::from(size);
+        if matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)) {
+            let mut round_trips = lock(&from.round_trips);
+            round_trips.last_sent = Some(Instant::now());
+            round_trips.unanswered_since.get_or_insert_with(Instant::now);
+        }
+
+        let mut passed_at = Instant::now();
+        // QUIC has no packet that only opens a stream.
+        if !matches!(packet, Packet::OpenUni(..) | Packet::OpenBi(..)) {
+            for line in self.weak_lines(from) {
+                passed_at = line.occupy(passed_at, size as usize);
+            }
+        }
+
         let mut in_flight = lock(&self.in_flight);
         let hops = if self.is_tunneled { 2 } else { 1 };
-        let earliest =
-            Instant::now() + self.distance + (0..hops).map(|_| self.socket.network.latency()).sum::<Duration>();
-        let at = in_flight.back().map_or(earliest, |(last, _)| earliest.max(*last)) + PER_BYTE * size;
-        in_flight.push_back((at, packet));
+        let earliest = passed_at + self.distance + (0..hops).map(|_| self.socket.network.latency()).sum::<Duration>();
+        let at = in_flight.back().map_or(earliest, |(_, last, _)| earliest.max(*last)) + PER_BYTE * size;
+        in_flight.push_back((Instant::now(), at, packet));
         self.sent.notify_one();
     }
 
@@ -128,7 +217,7 @@ impl Side {
                     return self.end(Closed::Lost);
                 }
             }
-            let next = lock(&self.in_flight).front().map(|(at, _)| *at);
+            let next = lock(&self.in_flight).front().map(|(_, at, _)| *at);
             match next {
                 Some(at) if at > Instant::now() => sleep_until(at).await,
                 Some(_) => {
@@ -145,12 +234,14 @@ impl Side {
     }
 
     fn take_packets(&self, from: &Self) {
-        let (now, mut needs_ack) = (Instant::now(), false);
+        let (now, mut to_acknowledge) = (Instant::now(), None);
         loop {
-            let Some((_, packet)) = pop_front_if(&mut lock(&self.in_flight), |(at, _)| *at <= now) else { break };
+            let Some((sent_at, _, packet)) = pop_front_if(&mut lock(&self.in_flight), |(_, at, _)| *at <= now) else {
+                break;
+            };
             let mut counters = lock(&self.counters);
             if matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)) {
-                needs_ack = true;
+                to_acknowledge = Some(sent_at);
                 counters.received += 1;
                 counters.stream += u64::from(!matches!(packet, Packet::Datagram(_)));
             }
@@ -162,22 +253,47 @@ impl Side {
                 Packet::OpenUni(number, pipe) => self.uni.push((number, pipe)),
                 Packet::OpenBi(receive, send) => self.bi.push((send, receive)),
                 Packet::Data(pipe, bytes) => {
+                    counters.received_bytes += bytes.len() as u64;
                     lock(&self.socket.state).received += bytes.len() as u64;
                     change(&pipe, &|pipe| pipe.chunks.push_back(bytes.clone()));
                 }
                 Packet::End(pipe, is_finished) => {
                     change(&pipe, &|pipe| pipe.end = Some(is_finished));
-                    from.enqueue(Packet::Stop(pipe));
+                    drop(counters);
+                    from.enqueue(self, Packet::Stop(pipe));
                 }
-                Packet::Stop(pipe) => change(&pipe, &|pipe| pipe.is_stopped = true),
+                Packet::Stop(pipe) => {
+                    lock(&from.unsent).discard(&address_of(&pipe));
+                    change(&pipe, &|pipe| pipe.is_stopped = true);
+                }
                 Packet::Datagram(bytes) => self.datagrams.push(bytes),
-                Packet::Ack => counters.acks += 1,
+                Packet::Ack(sent_at) => {
+                    counters.acks += 1;
+                    self.note_ack(from, sent_at);
+                }
                 Packet::Close(reason) => return self.end(Closed::ByPeer(reason)),
             }
         }
-        if needs_ack {
-            from.enqueue(Packet::Ack);
+        if let Some(sent_at) = to_acknowledge {
+            from.enqueue(self, Packet::Ack(sent_at));
         }
+    }
+
+    fn note_ack(&self, from: &Self, sent_at: Instant) {
+        let mut round_trips = lock(&self.round_trips);
+        let is_answered = round_trips.last_sent <= Some(sent_at);
+        round_trips.unanswered_since = (!is_answered).then(Instant::now);
+
+        // After an outage, QUIC measures with a new packet. Here the old ones arrive, so only the present queues count.
+        let lines = self.weak_lines(from).into_iter().chain(from.weak_lines(self));
+        let longest_queue: Duration = lines.map(|line| line.full_queue()).sum();
+        let queue = sent_at.elapsed().saturating_sub(self.least_round_trip()).min(longest_queue);
+        round_trips.latest = Some((Instant::now(), self.least_round_trip() + queue));
+        round_trips.smoothed_queue = (round_trips.smoothed_queue * 7 + queue) / 8;
+    }
+
+    fn least_round_trip(&self) -> Duration {
+        2 * self.distance + self.socket.network.delay * if self.is_tunneled { 4 } else { 2 }
     }
 }
 
@@ -196,7 +312,10 @@ impl End {
                 distance,
                 id,
                 in_flight: Mutex::default(),
+                round_trips: Mutex::default(),
                 sent: Notify::new(),
+                unsent: Mutex::default(),
+                written: Notify::new(),
                 closed: watch::Sender::new(None),
                 counters: Mutex::default(),
                 pipes: Mutex::default(),
@@ -207,19 +326,16 @@ impl End {
         });
         [(true, client.clone(), server.clone()), (false, server, client)].map(|(is_client, own, peer)| {
             tokio::spawn(own.clone().carry(peer.clone()));
+            let ends = futures_util::future::select(closed(&own), closed(&peer));
+            tokio::spawn(futures_util::future::select(ends, own.clone().transmit(peer.clone()).boxed()).map(drop));
             Arc::new_cyclic(|this| Self { this: this.clone(), id, is_client, own, peer })
         })
     }
 
     fn send(&self, packet: Packet) {
-        if self.own.is_closed() {
-            return;
+        if !self.own.is_closed() {
+            self.peer.accept(&self.own, packet);
         }
-        let mut counters = lock(&self.own.counters);
-        counters.sent += u64::from(matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)));
-        counters.stream += u64::from(matches!(packet, Packet::Data(..) | Packet::End(..)));
-        counters.datagrams += u64::from(matches!(packet, Packet::Datagram(_)));
-        self.peer.enqueue(packet);
     }
 
     fn close_with(&self, reason: &[u8]) {
@@ -333,18 +449,29 @@ impl Transport for End {
         *lock(&self.own.counters)
     }
 
+    fn delays(&self) -> Option<Delays> {
+        let round_trips = lock(&self.own.round_trips);
+        let (acknowledged_at, latest) = round_trips.latest?;
+        let unanswered = round_trips.unanswered_since.map_or(Duration::ZERO, |since| since.elapsed());
+        Some(Delays { least: self.own.least_round_trip(), latest, age: acknowledged_at.elapsed(), unanswered })
+    }
+
     fn paths(&self) -> Vec<Path> {
         let (socket, is_tunneled) = (&self.peer.socket, self.peer.is_tunneled);
         vec![Path {
             remote: if is_tunneled { tunnel_address(&self.peer.id) } else { TransportAddr::Ip(socket.address()) },
             selected: None,
-            round_trip: 2 * self.peer.distance + socket.network.delay * if is_tunneled { 4 } else { 2 },
+            round_trip: self.own.least_round_trip() + lock(&self.own.round_trips).smoothed_queue,
         }]
     }
 
     fn downgrade(&self) -> Box<dyn WeakTransport> {
         Box::new(WeakEnd(self.this.clone()))
     }
+}
+
+fn address_of(pipe: &SharedPipe) -> usize {
+    Arc::as_ptr(pipe).addr()
 }
 
 fn closed(side: &Side) -> BoxFuture<'static, Closed> {

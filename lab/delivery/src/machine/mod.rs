@@ -11,6 +11,7 @@ mod processor;
 mod slow_link;
 mod stream;
 mod tampering;
+mod weak_link;
 
 use std::{
     fmt,
@@ -25,6 +26,7 @@ pub(crate) use network::{Contact, Failure, Lookup, Nat, Network, Status, Traffic
 pub(crate) use process::{Clock, EPOCH, Process};
 pub(crate) use stream::WINDOW;
 pub(crate) use tampering::{Place, Tamper};
+pub(crate) use weak_link::Weakness;
 
 /// One thread runs everything, and a panic ends the run.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -17,10 +17,20 @@ use dtt_core::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{lock, processor::Processor, slow_link::SlowLink, stream::Inbound, tampering::Tamper};
+use super::{
+    lock,
+    processor::Processor,
+    slow_link::SlowLink,
+    stream::Inbound,
+    tampering::Tamper,
+    weak_link::{Line, WeakLink, Weakness},
+};
 
 /// How long a NAT lets in the answers to a dial.
 const MAPPING: Duration = Duration::from_secs(30);
+
+/// A weak link with a longer queue is busy. The packets of an idle topic stay below that.
+const BUSY_QUEUE: Duration = Duration::from_millis(100);
 
 /// A value in the DHT, with its sequence number and the node that has stored it.
 type Item = (Box<[u8]>, i64, Option<EndpointId>);
@@ -171,6 +181,7 @@ pub(super) struct State {
     /// The machines of a remote site, and what a packet between that site and another machine takes in addition.
     remote_site: (BTreeSet<usize>, Duration),
     slow_link: Option<Arc<SlowLink>>,
+    weak_links: BTreeMap<usize, WeakLink>,
     pub(super) traffic: Traffic,
     pub(super) limits: BTreeMap<&'static str, usize>,
     reached: BTreeMap<&'static str, u64>,
@@ -248,8 +259,30 @@ impl Network {
         lock(&self.state).slow_link.clone().filter(|link| link.is_between(one, other))
     }
 
+    pub(crate) fn set_weak_link(&self, machine: usize, weakness: Weakness) {
+        lock(&self.state).weak_links.insert(machine, WeakLink::new(weakness));
+    }
+
+    /// The weak lines that a packet passes, in their order.
+    pub(super) fn weak_lines(&self, from: usize, to: usize) -> Vec<Arc<Line>> {
+        let links = &lock(&self.state).weak_links;
+        let up = links.get(&from).map(|link| link.up.clone());
+        let down = links.get(&to).map(|link| link.down.clone());
+        up.into_iter().chain(down).collect()
+    }
+
+    /// The bytes that a machine has sent and received over its weak link.
+    #[allow(dead_code, reason = "only scripted scenarios ask")]
+    pub(crate) fn weak_traffic(&self, machine: usize) -> (usize, usize) {
+        let link = &lock(&self.state).weak_links[&machine];
+        (link.up.carried(), link.down.carried())
+    }
+
     pub(crate) fn is_congested(&self) -> bool {
-        lock(&self.state).slow_link.as_ref().is_some_and(|link| link.is_congested())
+        let state = lock(&self.state);
+        let mut weak_lines = state.weak_links.values().flat_map(|link| [&link.up, &link.down]);
+        let has_weak_queue = weak_lines.any(|line| line.queued() > BUSY_QUEUE);
+        has_weak_queue || state.slow_link.as_ref().is_some_and(|link| link.is_congested())
     }
 
     pub(crate) fn lookups(&self) -> Vec<Lookup> {

@@ -103,6 +103,10 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         if let Some(distance) = distance.filter(|distance| !distance.is_zero()) {
             sleep(2 * distance).await;
         }
+        if let Some(server) = network.listener(&peer) {
+            pass_handshake(network, client.machine, server.machine).await;
+            pass_handshake(network, server.machine, client.machine).await;
+        }
         for _ in 0..HANDSHAKE_FLIGHTS {
             network.processor.work(TURNS_PER_FLIGHT).await;
         }
@@ -124,6 +128,14 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         network.note_failure(attempt, client.machine, peer);
         sleep(backoff).await;
         backoff *= 2;
+    }
+}
+
+/// Waits until one end's packets of a handshake have passed the weak links on their way.
+async fn pass_handshake(network: &Network, from: usize, to: usize) {
+    const HANDSHAKE_BYTES: usize = 2400;
+    for line in network.weak_lines(from, to) {
+        tokio::time::sleep_until(line.occupy(tokio::time::Instant::now(), HANDSHAKE_BYTES)).await;
     }
 }
 

@@ -4,7 +4,11 @@ use std::time::Duration;
 
 use self::network::Network;
 use super::{cache::CACHE_FACTOR, *};
-use crate::{base::time::sleep, peers::FollowUp, wire::v2::Part};
+use crate::{
+    base::time::{sleep, timeout},
+    peers::FollowUp,
+    wire::v2::Part,
+};
 
 /// One-way latency.
 const DELAY: Duration = Duration::from_millis(25);
@@ -17,7 +21,10 @@ fn payload(length: usize) -> Bytes {
 
 /// Stands for the scheduler: it names these peers until no piece has come for 30 s.
 fn providers(peers: impl IntoIterator<Item = u8>) -> impl Fn(&Progress) -> Result<Vec<Provider>, Stop> {
-    let providers: Vec<_> = peers.into_iter().map(|peer| Provider { peer: [peer; 32], is_holder: peer == 0 }).collect();
+    let providers: Vec<_> = peers
+        .into_iter()
+        .map(|peer| Provider { peer: [peer; 32], is_holder: peer == 0, share: Default::default() })
+        .collect();
     move |progress| if progress.idle > timers::PIECE_TIMEOUT { Err(Stop::Failed) } else { Ok(providers.clone()) }
 }
 

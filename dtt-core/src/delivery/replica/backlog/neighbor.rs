@@ -42,6 +42,8 @@ pub(super) struct Neighbor {
     /// The queues that it reads.
     pub(super) reads: usize,
     pub(super) flow: Flow,
+    /// Whether it has asked to get no gossip.
+    pub(super) has_paused_gossip: bool,
 }
 
 impl Neighbor {
@@ -58,6 +60,7 @@ impl Neighbor {
             reported_at: 0,
             reads: 0,
             flow: Flow::Blocking,
+            has_paused_gossip: false,
         }
     }
 
@@ -83,6 +86,11 @@ impl Neighbor {
         }
         self.downloaded += bytes;
         self.note_progress(now, bytes);
+    }
+
+    /// When it last downloaded from this node, or said that it downloads from anybody.
+    pub(super) fn last_download(&self) -> Option<Millis> {
+        self.downloaded_at.max(self.reports_downloads.then_some(self.reported_at))
     }
 
     pub(super) fn note_report(&mut self, now: Millis, bytes: u64) {

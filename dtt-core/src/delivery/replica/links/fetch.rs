@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::path::Path;
 use crate::{
     base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
     delivery::replica::order::ByStart,
@@ -32,6 +33,7 @@ pub(crate) struct Fetch {
     /// When the failed offers count again, and how often they have.
     pub(crate) retry_at: Option<Millis>,
     pub(crate) retries: u32,
+    pub(crate) path: Path,
 }
 
 #[derive(Debug, Default)]
@@ -84,6 +86,6 @@ impl Fetch {
     pub(super) fn is_idle(&self) -> bool {
         let has_offers = !self.offers.is_empty() || !self.claims.is_empty() || !self.backlog.is_empty();
         let has_requests = self.want.is_some() || !self.queue.is_empty() || self.retry_at.is_some();
-        !has_offers && !has_requests
+        !has_offers && !has_requests && !self.path.has_paused_gossip
     }
 }

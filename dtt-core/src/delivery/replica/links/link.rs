@@ -14,7 +14,7 @@ use crate::{
         timers::{self, ms},
     },
     gossip::NeighborKind,
-    wire::v2::replication::{AckMode, Capacity, Hello, SearchStatus},
+    wire::v2::replication::{AckMode, Capacity, Hello, Route, SearchStatus},
 };
 
 #[derive(Debug, Default)]
@@ -70,6 +70,8 @@ pub(crate) struct Watch {
     pub(crate) has_nothing_to_upload: bool,
     /// Whether the peer has said that it is paused, or that its disk fails.
     pub(crate) cannot_store: bool,
+    /// The late sessions that are on their way to the peer.
+    pub(crate) routes: BTreeMap<SessionId, Route>,
 }
 
 /// The watches that have ended since the peer last responded.
@@ -513,6 +515,18 @@ impl Link {
             None if self.is_legacy() => wanted.clone(),
             None => Ranges::default(),
         }
+    }
+
+    pub(crate) fn has_route(&self, id: &SessionId) -> bool {
+        self.watch().is_some_and(|watch| watch.routes.contains_key(id))
+    }
+
+    /// The peer's route for a session, unless the peer has gone past this number and cannot send that message.
+    pub(crate) fn route_to(&self, id: &SessionId, number: u64) -> Option<Route> {
+        let route = self.watch()?.routes.get(id)?;
+        let has_passed = self.fetch.offers.get(id).is_some_and(|offer| offer.settled > number);
+        let is_useful = !has_passed || self.has_promised(id, &Ranges::of(number, number + 1));
+        (is_useful && self.fetch.is_credible()).then_some(*route)
     }
 
     /// Whether the peer has said that it holds any of these numbers, and has not taken that back.

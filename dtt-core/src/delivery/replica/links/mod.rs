@@ -6,6 +6,7 @@
 mod ack;
 mod fetch;
 mod link;
+mod path;
 mod reasons;
 
 use std::collections::BTreeSet;

@@ -42,7 +42,7 @@ impl Replica {
     /// Tells the neighbors this node's rate while it lacks new messages. It has received `total` bytes from all peers together.
     pub(crate) fn report_downloads(&mut self, total: u64) {
         if self.download_reports.deadline().is_none_or(|at| at <= self.now) {
-            let authors = self.awaited_authors();
+            let authors: BTreeSet<PeerId> = self.awaited_sessions().iter().map(|id| id.author).collect();
             let bytes = self.download_reports.measure(self.now, total, !authors.is_empty());
             if bytes > 0 {
                 self.send_download_report(authors, bytes);
@@ -61,17 +61,17 @@ impl Replica {
         }
     }
 
-    /// No author waits for a node that is reading its history.
-    fn awaited_authors(&self) -> BTreeSet<PeerId> {
+    /// The sessions with missing messages from after the join. No author waits for a node that is reading its history.
+    pub(super) fn awaited_sessions(&self) -> Vec<SessionId> {
         if self.is_paused || !self.takes_messages() || self.isolated_since.is_some() {
-            return BTreeSet::new();
+            return Vec::new();
         }
 
         let is_awaited = |id: &&SessionId| {
             let session = &self.index.sessions[*id];
             session.is_pending() && !self.is_replayed(id, session.positions.next())
         };
-        self.index.active.iter().take(MAX_SCANNED).filter(is_awaited).map(|id| id.author).collect()
+        self.index.active.iter().take(MAX_SCANNED).filter(is_awaited).copied().collect()
     }
 
     fn send_download_report(&mut self, mut receivers: BTreeSet<PeerId>, bytes: u64) {

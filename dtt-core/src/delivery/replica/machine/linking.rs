@@ -165,6 +165,7 @@ impl Replica {
 
     /// Forgets what a peer has offered. The sessions that have counted on the peer note the loss.
     fn drop_offers(&mut self, peer: PeerId) {
+        self.index.backlog.set_gossip_paused(&peer, false);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let is_broken = |id: &SessionId| link.has_promised(id, &self.index.lacking(id, Slot::is_complete));
         let broken: Vec<SessionId> = link.fetch.offers.keys().copied().filter(is_broken).collect();

@@ -137,9 +137,13 @@ impl Replica {
     }
 
     /// Bytes of a pushed payload came so long ago. On a slow link its Have overtakes it, and must cause no request.
-    pub(crate) fn note_arriving(&mut self, id: &SessionId, age: Duration) {
-        if let Some(session) = self.index.sessions.get_mut(id) {
-            session.gossiped_at = session.gossiped_at.max(Some(self.now - ms(age)));
+    pub(crate) fn note_arriving(&mut self, id: &SessionId, sender: PeerId, age: Duration) {
+        let arrived_at = Some(self.now - ms(age));
+        let Some(session) = self.index.sessions.get_mut(id) else { return };
+        session.pushed_at = session.pushed_at.max(arrived_at);
+        if session.gossiped_at < arrived_at {
+            session.gossiped_at = arrived_at;
+            session.source = sender;
         }
     }
 

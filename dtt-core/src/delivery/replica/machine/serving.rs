@@ -42,6 +42,7 @@ impl Replica {
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
         self.watcher_calls(peer);
         self.set_ack_mode(task, watch.ack_mode);
+        self.tell_routes(peer);
 
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());
         if let Some(own_end) = own_end {

@@ -70,6 +70,7 @@ impl Replica {
             has_earlier_ids,
             wants_storing: self.index.has_log(),
             serial: None,
+            wants_routes: self.takes_messages() || is_neighbor,
             wants_downloads: is_neighbor,
             only_authors,
             ack_mode: self.ack_mode,
@@ -123,6 +124,7 @@ impl Replica {
                     watch.cannot_store = !can_store;
                 }
             }
+            Update::Routes(routes, pauses_gossip) => self.take_routes(task, routes, pauses_gossip),
             Update::Downloaded(bytes) => self.index.backlog.note_report(self.now, &task.peer, bytes.into()),
         }
         self.run_by(self.now);
@@ -152,6 +154,7 @@ impl Replica {
         let misses_a_call = link.omits_acks_of(own_from);
 
         self.directory.note_response(&task.peer);
+        self.index.backlog.set_gossip_paused(&task.peer, false);
         self.note_reader(task.peer, hello.reports_downloads);
         self.is_mixed |= hello.keeper.is_none();
         self.note_accepted_clock();

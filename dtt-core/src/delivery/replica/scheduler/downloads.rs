@@ -27,6 +27,8 @@ pub(crate) struct Download {
     pub(crate) has_author_left: bool,
     /// Whether discovery works, so that this node would find any remaining member.
     pub(crate) is_online: bool,
+    /// The time since bytes of any response last came, if any have. On a slow link, many pieces are under way at once.
+    pub(crate) silent_for: Option<Duration>,
 }
 
 /// What the transfer of the pieces has seen.
@@ -47,6 +49,19 @@ pub(crate) struct Provider {
     pub(crate) peer: PeerId,
     /// Otherwise it may have some of the pieces.
     pub(crate) is_holder: bool,
+    pub(crate) share: Share,
+}
+
+/// How many requests a provider gets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Share {
+    #[default]
+    Full,
+    /// Its path is congested. Further requests would gain nothing, and an interruption would lose a part of a piece on each. It is not
+    /// asked for a piece that is late at another peer, since every piece is late.
+    One,
+    /// Its path is congested, and is needed for something else. Open requests end.
+    None,
 }
 
 /// Why a download ends without its payload.
@@ -63,6 +78,10 @@ pub(super) struct Clock {
     began: Millis,
     progress_at: Millis,
     polled_at: Millis,
+    /// When bytes last came, or a peer last had a route.
+    expected_at: Millis,
+    /// The lowest number whose download is running, and when that last polled.
+    first: (u64, Millis),
 }
 
 impl Scheduler {
@@ -78,7 +97,13 @@ impl Scheduler {
         if !self.downloads.get(&id).is_some_and(is_running) {
             self.downloads.retain(|_, clock| is_running(clock));
         }
-        let clock = self.downloads.entry(id).or_insert(Clock { began: now, progress_at: now, polled_at: now });
+        let clock = self.downloads.entry(id).or_insert(Clock {
+            began: now,
+            progress_at: now,
+            polled_at: now,
+            expected_at: now,
+            first: (u64::MAX, now),
+        });
         clock.polled_at = now;
         clock
     }
@@ -125,7 +150,21 @@ impl Run<'_> {
         if progress.has_pieces {
             clock.progress_at = clock.progress_at.max(now - ms(progress.idle));
         }
+        if number <= clock.first.0 || now > clock.first.1 + 2 * ms(timers::TICK) {
+            clock.first = (number, now);
+        }
+        let is_first = clock.first.0 == number;
+
+        // Bytes and routes show that pieces are on their way. They could come forever, so they count only for a limited time.
         let awake = now - clock.began.max(self.awake_since).max(arrived);
+        let is_trickling = awake.min(ms(progress.idle)).min(now - clock.progress_at) > ms(timers::MAX_TRANSFER_WAIT);
+        if self.links.any_active(|link| link.route_to(&id, number).is_some()) {
+            clock.expected_at = now;
+        }
+        if let Some(silent_for) = download.silent_for {
+            clock.expected_at = clock.expected_at.max(now - ms(silent_for));
+        }
+        let awake = if is_trickling { awake } else { awake.min(now - clock.expected_at) };
         let idle = awake.min(ms(progress.idle));
         let session_idle = awake.min(now - clock.progress_at);
 
@@ -136,8 +175,8 @@ impl Run<'_> {
         let mut providers = self.providers(download);
         let holds = |it: &Provider| it.is_holder && !progress.refused.contains(&it.peer);
         let is_over = if providers.iter().any(|it| holds(it) && it.peer == id.author) {
-            // The failure detector notices a dead author.
-            false
+            // The failure detector notices a dead author. A living one may have a queue of many other downloads.
+            idle.min(session_idle) > 4 * ms(timers::PIECE_TIMEOUT)
         } else if progress.is_offered || providers.iter().any(holds) {
             idle.min(session_idle) > ms(timers::PIECE_TIMEOUT)
         } else {
@@ -156,7 +195,32 @@ impl Run<'_> {
             providers
                 .retain(|it| it.peer == download.source || self.links.get(&it.peer).is_some_and(Link::is_neighbor));
         }
+        let silent_for = download.silent_for.unwrap_or(progress.idle);
+        self.share_congested(&id, is_first, silent_for, &mut providers);
         Ok(providers)
+    }
+
+    fn share_congested(&self, id: &SessionId, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
+        let link = |provider: &Provider| self.links.get(&provider.peer);
+        let is_clear_holder =
+            |it: &Provider| it.is_holder && link(it).is_some_and(|link| self.routes.is_fast(self.now, link));
+        let has_other_source = self.routes.yields(self.now, id) || providers.iter().any(is_clear_holder);
+        // The push may be of this very payload, or it needs the link first.
+        let is_pushed = self.index.sessions[id].pushed_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
+
+        let share = if !is_first || has_other_source || is_pushed {
+            Share::None
+        } else if silent_for > timers::CONGESTION_MEMORY {
+            // The peers that were asked send nothing, so the others get their pieces.
+            Share::Full
+        } else {
+            Share::One
+        };
+        for provider in
+            providers.iter_mut().filter(|it| link(it).is_some_and(|link| link.fetch.path.is_congested(self.now)))
+        {
+            provider.share = share;
+        }
     }
 
     fn wait_without_holder(&self, download: &Download, progress: &Progress, is_isolated: bool) -> Duration {
@@ -176,12 +240,13 @@ impl Run<'_> {
         let source = self.links.get(&download.source).filter(|link| link.is_neighbor() || link.is_connected());
         // A release without a retransmission cache serves payloads that it does not offer.
         if let Some(link) = source.filter(|_| download.source != self.index.own.author) {
-            providers.push(Provider { peer: download.source, is_holder: download.is_held_by(&download.source, link) });
+            let is_holder = download.is_held_by(&download.source, link);
+            providers.push(Provider { peer: download.source, is_holder, share: Share::Full });
         }
         for (peer, link) in self.links.active_remote().filter(|(peer, _)| **peer != download.source) {
             let is_holder = download.is_held_by(peer, link);
             if is_holder || download.may_be_fetched_by(peer, link) {
-                providers.push(Provider { peer: *peer, is_holder });
+                providers.push(Provider { peer: *peer, is_holder, share: Share::Full });
             }
         }
         providers.sort_by_key(|provider| !provider.is_holder);

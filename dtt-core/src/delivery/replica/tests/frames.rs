@@ -61,6 +61,7 @@ fn each_release_reads_the_frames_of_the_other() {
         has_earlier_ids: false,
         wants_storing: false,
         serial: None,
+        wants_routes: false,
         ack_mode: Default::default(),
     };
     let old = OldWatch { has_log, horizon_ms, history, own_from, is_neighbor, digest };
@@ -75,6 +76,7 @@ fn each_release_reads_the_frames_of_the_other() {
             has_earlier_ids: true,
             wants_storing: true,
             serial: Some(crate::wire::v2::replication::Serial { run: [1; 4], number: 2 }),
+            wants_routes: true,
             ..watch(Some((77, 3)))
         },
     );
@@ -124,6 +126,7 @@ fn only_a_watcher_that_asks_for_it_gets_the_frame_that_ends_an_old_watch() {
             has_earlier_ids: false,
             wants_storing: false,
             serial: None,
+            wants_routes: false,
             ack_mode: Default::default(),
         };
         let frames = swarm.with(keeper, |member, now| {

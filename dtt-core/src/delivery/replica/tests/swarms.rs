@@ -118,6 +118,7 @@ impl Swarm {
             has_earlier_ids: false,
             wants_storing: false,
             serial: None,
+            wants_routes: false,
             ack_mode: Default::default(),
         };
         let updates = self.with(at, |member, now| {

@@ -13,7 +13,7 @@ fn begin(node: &mut Node, number: u64) -> Download {
     let id = session(2);
     let payload = Some(Detached { root: [0; 32], length: 9 });
     node.receive(&Verified { payload, ..node.verified(id, number) }, Arrival::Gossip);
-    Download { id, number, source: peer(1), has_author_left: false, is_online: true }
+    Download { id, number, source: peer(1), has_author_left: false, is_online: true, silent_for: None }
 }
 
 fn has_dropped() -> Have {
@@ -65,12 +65,23 @@ fn a_download_waits_30_s_for_a_neighbor_that_may_send_a_piece_and_otherwise_as_l
 }
 
 #[test]
-fn a_connected_author_is_waited_for_unless_it_lacks_the_payload() {
-    for (refused, seconds) in [(vec![], None), (vec![peer(2)], Some(5))] {
+fn a_connected_author_may_be_silent_for_two_minutes_unless_it_lacks_the_payload() {
+    for (refused, seconds) in [(vec![], Some(120)), (vec![peer(2)], Some(5))] {
         let mut node = Node::plain();
         let download = begin(node.meet(2, PLAIN), 0);
         assert_eq!(patience(&mut node, &download, Progress { refused, ..Progress::default() }), seconds);
     }
+}
+
+#[test]
+fn a_peer_that_sends_bytes_but_never_a_piece_holds_a_download_for_15_minutes() {
+    let mut node = Node::plain();
+    let download = Download { silent_for: Some(Duration::ZERO), ..begin(node.meet(2, PLAIN), 0) };
+    let has_failed = |second: &u64| {
+        let progress = Progress { idle: Duration::from_secs(*second), ..Progress::default() };
+        node.until(*second as i64 * 1000).input(|replica| replica.plan_download(&download, &progress)).is_err()
+    };
+    assert_eq!((0..2000).find(has_failed), Some(901));
 }
 
 #[test]
@@ -97,7 +108,7 @@ fn a_message_is_not_requested_until_2_s_after_its_last_bytes_have_come() {
     let (mut node, id) = (Node::plain(), session(2));
     node.have(1, offer(id, 1, 0));
     for second in 0..=5 {
-        node.until(second * 1000).input(|replica| replica.note_arriving(&id, Duration::ZERO));
+        node.until(second * 1000).input(|replica| replica.note_arriving(&id, peer(1), Duration::ZERO));
     }
     assert_eq!(node.until(8000).trace_of(&["want"]), "7000 want 1: 0..1");
 }

@@ -169,6 +169,7 @@ impl Node {
                 self.addresses.push((name_of(&keeper), address));
                 None
             }
+            Action::Burst(task) => Some(format!("burst {}", name_of(&task.peer))),
             Action::Flow(neighbor, flow) => {
                 self.flows.push((name_of(&neighbor), flow));
                 None
@@ -413,6 +414,7 @@ pub(super) fn watch() -> Watch {
         has_earlier_ids: false,
         wants_storing: false,
         serial: None,
+        wants_routes: false,
         ack_mode: Default::default(),
     }
 }

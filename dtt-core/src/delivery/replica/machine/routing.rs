@@ -1,0 +1,175 @@
+//! Makes the [choice of sources](crate::delivery::replica::routes) while messages are late, and carries it out.
+
+use std::collections::BTreeMap;
+
+use super::Replica;
+use crate::{
+    base::{
+        congestion::Congestion,
+        ids::{PeerId, SessionId},
+        probe,
+    },
+    delivery::{
+        replica::{
+            io::{Action, TaskId},
+            links::Link,
+            routes::Choice,
+        },
+        timers::{self, ms},
+    },
+    wire::v2::replication::{Fetcher, Route},
+};
+
+/// A node that receives more in one interval, 256 kB a second, has no use for another source.
+const FAST_BYTES: u64 = 128_000;
+
+impl Replica {
+    /// The peers whose paths the driver has to measure before [`Replica::choose_sources`]. The node has received `total` bytes so far.
+    pub(crate) fn paths_to_measure(&self, total: u64) -> Vec<PeerId> {
+        let Some((due_at, before)) = self.routes.interval else { return Vec::new() };
+        let is_due = due_at <= self.now || self.routes.has_news;
+        if !is_due || self.is_paused || total - before >= FAST_BYTES {
+            return Vec::new();
+        }
+        self.links.active_peers(|link| !link.is_leaf() || !link.fetch.claims.is_empty())
+    }
+
+    /// Whether bytes are arriving, so that a probe is worth its cost. A node can wait minutes for an absent author.
+    pub(crate) fn is_receiving(&self, total: u64) -> bool {
+        self.routes.interval.is_some_and(|(_, before)| total > before)
+    }
+
+    pub(crate) fn note_path(&mut self, peer: &PeerId, congestion: Congestion) {
+        if let Some(link) = self.links.get_mut(peer) {
+            link.fetch.path.note(self.now, congestion);
+        }
+    }
+
+    /// Chooses at the end of each interval, and whenever a peer's routes have changed.
+    pub(crate) fn choose_sources(&mut self, total: u64) {
+        let has_news = std::mem::take(&mut self.routes.has_news);
+        let is_due = self.routes.interval.is_some_and(|(due_at, _)| due_at <= self.now);
+        if is_due || (has_news && self.routes.interval.is_some()) {
+            self.choose();
+        }
+
+        if is_due || self.routes.interval.is_none() {
+            let is_idle = is_due && !self.is_receiving(total);
+            let has_download = !is_idle && self.links.any_active(|link| link.fetch.want.is_some());
+            let is_limited = |link: &Link| link.fetch.path.has_paused_gossip || link.fetch.path.is_congested(self.now);
+            let has_choices = !self.routes.announced.is_empty() || self.links.any_active(is_limited);
+            let goes_on = has_download || has_choices || !self.awaited_sessions().is_empty();
+            self.routes.interval = goes_on.then_some((self.now + ms(timers::DOWNLOAD_REPORT_INTERVAL), total));
+        }
+        if let Some((due_at, _)) = self.routes.interval {
+            self.run_by(due_at);
+        }
+    }
+
+    /// Begins a burst if another peer seems to be a better source than a congested one. A result is renewed before it expires.
+    fn test_own_link(&mut self) {
+        let now = self.now;
+        let is_known = self.routes.is_own_link_fast(now + 2 * ms(timers::CONGESTION_MEMORY));
+        let is_too_soon = self.routes.burst_at.is_some_and(|at| now < at + ms(timers::CONGESTION_MEMORY));
+        let authors = Vec::from_iter(self.awaited_sessions().iter().map(|id| id.author));
+        let has_congested_author =
+            authors.iter().filter_map(|author| self.links.get(author)).any(|link| link.fetch.path.is_congested(now));
+        let is_congested_source = |link: &Link| link.fetch.path.is_congested(now) && !link.fetch.claims.is_empty();
+        if is_known || is_too_soon || !(has_congested_author || self.links.any_active(is_congested_source)) {
+            return;
+        }
+
+        let is_clear = |link: &Link| link.fetch.path.is_clear(now) && !link.is_legacy() && !link.is_leaf();
+        if let Some(peer) = self.links.active_peers(is_clear).pop() {
+            self.routes.burst_at = Some(now);
+            let task = self.new_task(peer);
+            self.actions.push_back(Action::Burst(task));
+        }
+    }
+
+    pub(crate) fn note_burst(&mut self, is_fast: bool) {
+        if is_fast {
+            self.routes.fast_until = self.now + ms(timers::FAST_LINK_MEMORY);
+            self.routes.has_news = true;
+            self.run_by(self.now);
+        }
+    }
+
+    fn choose(&mut self) {
+        let now = self.now;
+        self.test_own_link();
+
+        // A node whose disk takes nothing fetches nothing, so nobody must wait for it.
+        let pending = if self.index.store.has_capacity() { self.awaited_sessions() } else { Vec::new() };
+        let own = Fetcher { lacks_log: !self.is_keeper(), id: self.index.own.author };
+        let choice = Choice { now, own, index: &self.index, links: &self.links, before: &self.routes };
+        let routes = choice.routes(&pending);
+        let superfluous_gossip = choice.superfluous_gossip(&pending, &routes);
+        let superfluous_wants = choice.superfluous_wants(&routes);
+
+        let mut toggled = Vec::new();
+        for (peer, link) in self.links.by_peer.active_mut() {
+            let path = &mut link.fetch.path;
+            if let Some(watcher) = self.watchers.of_peer(peer) {
+                watcher.is_congested = path.is_congested(now);
+            }
+            let stays_paused = path.has_paused_gossip && path.is_congested(now) && !self.is_paused;
+            let is_paused = stays_paused || superfluous_gossip.contains(peer);
+            if is_paused != std::mem::replace(&mut path.has_paused_gossip, is_paused) {
+                toggled.push(*peer);
+            }
+        }
+        let has_changed = routes != self.routes.announced || !toggled.is_empty();
+        self.routes.announced = routes;
+        for peer in &superfluous_wants {
+            self.cancel_want(peer);
+        }
+
+        if has_changed {
+            tracing::debug!(
+                target: "dtt::topic",
+                hops = ?Vec::from_iter(self.routes.announced.values().map(|route| route.hops)),
+                paused = self.links.active().filter(|link| link.fetch.path.has_paused_gossip).count(),
+                "the sources of late messages have changed"
+            );
+            for id in pending {
+                self.index.touch(id);
+            }
+            for peer in self.watchers.readers() {
+                self.tell_routes(peer);
+            }
+        }
+        // A leaf that only publishes is no reader.
+        for peer in toggled {
+            self.tell_routes(peer);
+        }
+        if has_changed || !superfluous_wants.is_empty() {
+            self.run_by(now);
+        }
+    }
+
+    pub(super) fn tell_routes(&mut self, peer: PeerId) {
+        let link = self.links.get(&peer);
+        let pauses_gossip = link.is_some_and(|link| link.fetch.path.has_paused_gossip);
+        // Nobody should depend on a leaf, which is often a small device.
+        let is_relay = !self.index.config.publish_only();
+        let announced = self.routes.announced.iter().filter(|(id, _)| is_relay && id.author != peer);
+        if let Some(watcher) = self.watchers.of_peer(&peer) {
+            watcher.set_routes(announced.map(|(id, route)| (*id, *route)).collect(), pauses_gossip);
+        }
+    }
+
+    pub(super) fn take_routes(&mut self, task: TaskId, routes: Vec<(SessionId, Route)>, pauses_gossip: bool) {
+        let Some(watch) = self.watched(task).and_then(Link::watch_mut) else { return };
+        let former = std::mem::replace(&mut watch.routes, BTreeMap::from_iter(routes));
+        for id in former.into_keys() {
+            self.index.touch(id);
+        }
+        self.routes.has_news = true;
+
+        if pauses_gossip {
+            probe::reached("gossip_paused");
+        }
+        self.index.backlog.set_gossip_paused(&task.peer, pauses_gossip);
+    }
+}
