@@ -455,9 +455,10 @@ impl Trace {
 impl Trace {
     /// Prints the scenario and all events, in the order of their times.
     pub(crate) fn print(&self, scenario: &Scenario) {
-        let Scenario { delay, nats, limits, slow_link, ticket_members, .. } = scenario;
+        let Scenario { delay, nats, limits, slow_link, weak_link, ticket_members, .. } = scenario;
         println!(
-            "delay {delay:?}, NATs {nats:?}, limits {limits:?}, slow link {slow_link:?}, ticket {ticket_members:?}"
+            "delay {delay:?}, NATs {nats:?}, limits {limits:?}, slow link {slow_link:?}, weak link {weak_link:?}, \
+             ticket {ticket_members:?}"
         );
         scenario.members.iter().enumerate().for_each(|(number, member)| println!("member {number}: {member:?}"));
         let mut at = Duration::ZERO;

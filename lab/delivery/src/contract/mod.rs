@@ -1,10 +1,11 @@
-//! Holds a run against rules 1 to 6 of `docs/reference/contract.md`. All quotations are from that page.
+//! Holds a run against rules 1 to 6 and rule 8 of `docs/reference/contract.md`. All quotations are from that page.
 //!
 //! The checker of the guarantees follows the manual, so a fault that the manual describes as design passes there. This checker shares
 //! neither its model nor its exemptions. It judges by what the disks and the subscribers have, and accepts only the contract's own exceptions.
 
 mod facts;
 mod reading;
+mod slowness;
 mod storing;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,8 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     for process in (0..trace.processes.len()).filter(|process| facts.is_member(*process)) {
         violations
             .extend(reading::incomplete_history(facts, process).or_else(|| reading::lost_in_sleep(facts, process)));
+        violations.extend(slowness::false_miss(facts, process));
     }
+    violations.extend(trace.calls.iter().filter_map(|call| slowness::failed_request(facts, call)));
     violations
 }

@@ -2,13 +2,15 @@
 
 use std::{collections::BTreeSet, ops::Range, rc::Rc, time::Duration};
 
-use dtt_core::{EndpointId, MessageId, SecretKey, SyncOutcome};
+use dtt_core::{EndpointId, ErrorKind, MessageId, SecretKey, SyncOutcome};
 
 use crate::{
     disks::{Audit, Contents, Has, Table},
     machine::Contact,
-    scenario::{Log, Member, Scenario},
-    trace::{Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Sample, Seen, SyncResult, Trace},
+    scenario::{Log, Member, Plan, Scenario},
+    trace::{
+        Call, Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Sample, Seen, SyncResult, Trace,
+    },
     values::{Occasion, Reading, Snapshot, Stamp, Write},
 };
 
@@ -230,4 +232,44 @@ fn a_sleeping_reader_gets_what_its_log_has_unless_close_reports_the_rest() {
     assert_eq!(sleeping(&[KEEPER, SENSOR], &missed, Some(32)), Some(6));
     assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, None), Some(6));
     assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, Some(32)), None);
+}
+
+#[test]
+fn a_member_is_not_told_of_a_loss_while_the_linked_author_holds_the_message() {
+    let missing = |holders: &[usize], is_cut: bool| {
+        let mut run = Run::new(holders);
+        run.scenario.members[SENSOR] = run.scenario.members[KEEPER].clone();
+        let message = run.trace.published.get_mut(&reading()).unwrap();
+        (message.began, message.at) = (seconds(40), seconds(40));
+        run.trace.samples[42].is_cut = is_cut;
+        let missed = Seen::Gap { author: reading().author, session: 1, numbers: 0..1 };
+        run.trace.processes[KEEPER].plain = vec![(seconds(45), missed)];
+        run.broken_rule()
+    };
+    assert_eq!(missing(&[SENSOR], false), Some(8));
+    assert_eq!(missing(&[SENSOR], true), None);
+    assert_eq!(missing(&[], false), None);
+}
+
+#[test]
+fn a_request_on_a_congested_link_ends_only_by_its_timeout() {
+    for (error, rule) in [(ErrorKind::Lost, Some(8)), (ErrorKind::Timeout, None)] {
+        let mut run = Run::new(&[]);
+        run.scenario.members[SENSOR] = run.scenario.members[KEEPER].clone();
+        run.trace.samples[50].is_congested = true;
+        let timeout = seconds(30);
+        let plan = Plan { topic: 0, size: 9, work: seconds(0), timeout, refuses: false, depth: 0, is_to_any: false };
+        run.trace.calls.push(Call {
+            from: SENSOR,
+            to: KEEPER,
+            began: seconds(40),
+            plan,
+            runs: 0,
+            handled: None,
+            answered: None,
+            end: Some((seconds(70), Err(error))),
+            is_last: false,
+        });
+        assert_eq!(run.broken_rule(), rule);
+    }
 }

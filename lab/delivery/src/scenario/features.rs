@@ -18,6 +18,8 @@ pub(crate) enum Feature {
     Removal,
     Nat,
     SlowLink,
+    /// All connections of one member share a narrow uplink and downlink, with a queue and short outages. Photos cross that link.
+    WeakLink,
     /// Each lookup takes 1.5 s more.
     SlowDht,
     /// One of the engine's internal limits is at most twice its least value.
@@ -150,7 +152,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 85] = [
+const PERCENTAGES: [(Feature, u32); 86] = [
     (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
@@ -236,6 +238,7 @@ const PERCENTAGES: [(Feature, u32); 85] = [
     (PassingReaders, 25),
     (LongHistory, 10),
     (Commits, 12),
+    (WeakLink, 12),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -307,6 +310,12 @@ impl Feature {
                 let takes_minutes =
                     matches!(other, Crowd | Sensors | Flood | Hours | ManyTopics | FaultyMember | PassingLogs);
                 has_other_members || takes_minutes || (self, other) == (Albums, SlowLink)
+            }
+            // Their workloads would take hours on such a link.
+            WeakLink => {
+                let has_much_data = matches!(other, Flood | LargePayloads | Albums | Fleets | FaultyMember);
+                let takes_minutes = matches!(other, Sensors | Hours | ManyTopics | PassingLogs);
+                other == SlowLink || has_much_data || takes_minutes
             }
             // A managed topic refuses unsigned messages, and has features of its own for members that break its rules.
             Managed | Removal | LostList => matches!(other, Unsigned | FaultyMember),

@@ -10,6 +10,7 @@ mod options;
 mod teams;
 mod upkeep;
 mod values;
+mod weak_link;
 mod workloads;
 
 use std::{
@@ -27,7 +28,11 @@ pub(crate) use self::{
     fleets::LONGEST_CUT,
     values::WritePlan,
 };
-use crate::{bugs::Bug, machine::Nat, values::is_match};
+use crate::{
+    bugs::Bug,
+    machine::{Nat, Weakness},
+    values::is_match,
+};
 
 /// `delivery.log_size` of a member with a small cache.
 pub(crate) const SMALL_CACHE: usize = 8000;
@@ -55,6 +60,8 @@ pub(crate) struct Scenario {
     pub(crate) limits: BTreeMap<&'static str, usize>,
     /// Members that share one link to the others, and its bytes per second.
     pub(crate) slow_link: Option<(BTreeSet<usize>, u32)>,
+    /// The member that has a weak link.
+    pub(crate) weak_link: Option<(usize, Weakness)>,
     /// The members at a remote site, and its distance from the others, one way.
     pub(crate) remote_site: (BTreeSet<usize>, Duration),
     /// No seed draws one.
@@ -75,6 +82,7 @@ impl Scenario {
         access::add(&mut draft);
         faults::add(&mut draft);
         teams::add_album(&mut draft);
+        weak_link::add(&mut draft);
         draft.draw_settings();
         if draft.has(Feature::Fleets) {
             fleets::make_keepers_public(&mut draft);

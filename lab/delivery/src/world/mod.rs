@@ -117,6 +117,9 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     if let Some((behind, rate)) = scenario.slow_link.clone() {
         world.network.set_slow_link(behind, rate);
     }
+    if let Some((member, weakness)) = scenario.weak_link {
+        world.network.set_weak_link(member, weakness);
+    }
     (0..world.machines.len()).filter(|who| scenario.members[*who].starts_first).for_each(|who| world.start(who));
     for (pause, step) in &scenario.steps {
         world.wait(*pause).await;

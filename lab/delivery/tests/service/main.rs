@@ -38,4 +38,5 @@ mod store;
 mod teams;
 mod traffic;
 mod values;
+mod weak_links;
 mod world;

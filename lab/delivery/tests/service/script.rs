@@ -15,7 +15,7 @@ use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    machine::{Disk, Network, Process, Status, lock, read_log},
+    machine::{Disk, Network, Process, Status, Weakness, lock, read_log},
     world::{LONG, Member, Peer, World, seconds},
 };
 
@@ -91,6 +91,16 @@ impl Machine {
     /// Its next process has a new key, as with the default options.
     pub(crate) fn replace_key(&mut self) {
         self.key = generate_secret_key();
+    }
+
+    /// Gives it a weak link with this rate in each direction, and a queue of so many seconds.
+    pub(crate) fn set_weak_link(&self, bytes_per_second: u32, queue: f64) {
+        self.network.set_weak_link(self.number, Weakness { bytes_per_second, queue: seconds(queue) });
+    }
+
+    /// The bytes that it has sent and received over its weak link.
+    pub(crate) fn weak_traffic(&self) -> (usize, usize) {
+        self.network.weak_traffic(self.number)
     }
 
     /// Puts it behind a slow link.
