@@ -206,8 +206,8 @@ impl DeliveryDriver {
             if has_enough_history {
                 replica.note_enough_history();
             }
-            for (peer, (id, at)) in arriving {
-                replica.note_arriving(&id, *peer.as_bytes(), at.elapsed());
+            for (peer, (id, number, at)) in arriving {
+                replica.note_arriving(&id, number, *peer.as_bytes(), at.elapsed());
             }
             for (peer, congestion) in paths {
                 replica.note_path(&peer, congestion);

@@ -114,9 +114,9 @@ pub(super) fn is_push(message: &Message) -> bool {
     matches!(message, Message::Tree(plumtree::Message::Push(_)))
 }
 
-/// The session that the beginning of a frame names, if that frame has a pushed payload.
-pub(crate) fn pushed_session(beginning: &[u8]) -> Option<SessionId> {
-    Envelope::claimed_session(plumtree::Message::pushed_content(beginning.strip_prefix(&[PLUMTREE_TAG])?)?)
+/// The session and the number that the beginning of a frame names, if that frame has a pushed payload.
+pub(crate) fn pushed_message(beginning: &[u8]) -> Option<(SessionId, u64)> {
+    Envelope::claimed_message(plumtree::Message::pushed_content(beginning.strip_prefix(&[PLUMTREE_TAG])?)?)
 }
 
 /// What has come of the envelope and its payload, if this is the beginning of a frame with a pushed payload.

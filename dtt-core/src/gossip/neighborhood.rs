@@ -19,7 +19,7 @@ pub(crate) struct Neighborhood {
     /// The neighbors outside of the active view. A neighbor is entered before its `NeighborUp`.
     pub(crate) kinds: HashMap<EndpointId, NeighborKind>,
     /// The neighbors that are in the middle of a pushed payload: its claimed session, and when bytes last came. A change wakes nobody.
-    pub(crate) arriving: HashMap<EndpointId, (SessionId, Instant)>,
+    pub(crate) arriving: HashMap<EndpointId, (SessionId, u64, Instant)>,
     /// The last pushed message that gossip has not delivered, until delivery takes it: a duplicate, or the beginning of one whose stream
     /// has failed. A download may still need its payload.
     pub(crate) unused_push: Mutex<Option<Bytes>>,

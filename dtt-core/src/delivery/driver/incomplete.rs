@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::FutureExt;
+use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
 use tokio_util::sync::CancellationToken;
 
@@ -22,7 +22,8 @@ use crate::{
         control::GetPayload,
         replica::{Arrival, Download, Progress, Stop, Verified},
     },
-    peers::Response,
+    stats::Counter,
+    wire::v2::Part,
 };
 
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
@@ -97,13 +98,16 @@ impl DeliveryDriver {
         let fetch = async move {
             let control = &control;
             let counters = &[delivery.received_bytes.clone(), Arc::default()];
-            // The count of this download's bytes at its last progress, and the time of that.
+            // Each new request brings hashes and offers again, even from a peer that has no piece to add.
+            let other_bytes = &Arc::new(Counter::default());
+            // The count of the pieces' bytes at the last progress, and the time of that.
             let last_bytes = Mutex::new((0, None));
             let plan = |progress: &Progress| {
                 let has_author_left = control.auth.has_left(&id.author);
                 let (counted, counted_at) = &mut *last_bytes.lock().unpoisoned();
-                if counters[1].get() >= *counted + MIN_PROGRESS {
-                    *counted = counters[1].get();
+                let piece_bytes = counters[1].get().saturating_sub(other_bytes.get());
+                if piece_bytes >= *counted + MIN_PROGRESS {
+                    *counted = piece_bytes;
                     *counted_at = Some(Instant::now());
                 }
 
@@ -115,7 +119,15 @@ impl DeliveryDriver {
             let request = |peer: PeerId, more| async move {
                 let peer = EndpointId::from_bytes(&peer).ok()?;
                 let response = control.call_counted(peer, &GetPayload(payload), Some(more), counters.to_vec()).await;
-                response.ok().map(Response::frames)
+                let other_bytes = other_bytes.clone();
+                let count = move |(index, frame): (usize, Bytes)| {
+                    let is_piece = index > 0 && matches!(Part::from_bytes(&frame), Some(Part::Piece(..)));
+                    if !is_piece {
+                        other_bytes.add(frame.len() as u64);
+                    }
+                    frame
+                };
+                Some(response.ok()?.frames_unless_lost().await?.enumerate().map(count).boxed())
             };
             let result = token.run_until_cancelled(delivery.payloads.fetch((id, number), payload, plan, request)).await;
             (serial, result.unwrap_or(Err(Stop::Postponed)))

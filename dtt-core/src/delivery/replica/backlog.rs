@@ -353,6 +353,8 @@ impl Backlog {
 
     /// The first message with this payload that a neighbor lacks, and the number of the next one with any payload.
     pub(super) fn after_payload(&self, peer: &PeerId, payload: &Detached) -> Option<(SessionId, u64)> {
+        // A neighbor that sends Haves also ends transfers that it has merely canceled.
+        self.neighbors.get(peer).filter(|neighbor| neighbor.retained == Retained::Payloads)?;
         self.queues.iter().find_map(|(id, queue)| {
             let mut lacking = queue.entries.range(queue.index_of(queue.readers.get(peer)?.0.number)..);
             lacking.find(|entry| entry.has_payload(payload))?;

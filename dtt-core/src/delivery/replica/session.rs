@@ -116,8 +116,8 @@ pub(super) struct Session {
     /// When gossip last brought a message of the session, and from which neighbor.
     pub(super) gossiped_at: Option<Millis>,
     pub(super) source: PeerId,
-    /// When bytes of a pushed payload last came, before its end.
-    pub(super) pushed_at: Option<Millis>,
+    /// The lowest number whose pushed payload is arriving, and when its bytes last came.
+    pub(super) first_push: Option<(u64, Millis)>,
     /// Since when no link offers the next message.
     pub(super) stuck_since: Option<Millis>,
     /// When a peer last had a route to that message.

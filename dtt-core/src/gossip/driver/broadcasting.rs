@@ -61,10 +61,10 @@ impl GossipDriver {
         }
 
         let Some(partial) = self.links.get_mut(&peer).and_then(|link| link.take_partial_frame()) else { return };
-        let session = frame::pushed_session(partial).filter(|_| self.neighbors.contains(&peer));
+        let message = frame::pushed_message(partial).filter(|_| self.neighbors.contains(&peer));
         self.inbox.neighborhood.send_if_modified(|it| {
-            match session {
-                Some(id) => it.arriving.insert(peer, (id, Instant::now())),
+            match message {
+                Some((id, number)) => it.arriving.insert(peer, (id, number, Instant::now())),
                 None => it.arriving.remove(&peer),
             };
             false

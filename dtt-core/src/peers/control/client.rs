@@ -176,6 +176,15 @@ impl Response {
     pub(crate) fn frames(self) -> BoxStream<'static, Bytes> {
         self.0.filter_map(|frame| future::ready(frame.ok())).boxed()
     }
+
+    /// The same, but `None` if the connection ends before the first frame. The peer has then not answered, not even with an empty response.
+    pub(crate) async fn frames_unless_lost(mut self) -> Option<BoxStream<'static, Bytes>> {
+        match self.0.next().await {
+            Some(Ok(first)) => Some(stream::iter([first]).chain(self.frames()).boxed()),
+            Some(Err(StreamError::Read(error))) if error.kind() == std::io::ErrorKind::NotConnected => None,
+            Some(Err(_)) | None => Some(stream::empty().boxed()),
+        }
+    }
 }
 
 impl Stream for Response {

@@ -234,11 +234,12 @@ impl Envelope {
         bytes.strip_prefix(&[MAGIC])?.get(1..)?.first_chunk()
     }
 
-    /// The session that these bytes name, unverified.
+    /// The session and the number that these bytes name, unverified.
     #[cfg(feature = "net")]
-    pub(crate) fn claimed_session(bytes: &[u8]) -> Option<crate::base::ids::SessionId> {
+    pub(crate) fn claimed_message(bytes: &[u8]) -> Option<(crate::base::ids::SessionId, u64)> {
         let (flags, author, head) = read(bytes.first_chunk()?);
-        Some(crate::base::ids::SessionId { author, session: head.session, signed: flags & UNSIGNED == 0 })
+        let id = crate::base::ids::SessionId { author, session: head.session, signed: flags & UNSIGNED == 0 };
+        Some((id, head.number))
     }
 
     /// Whether these bytes begin like an envelope whose payload is elsewhere.

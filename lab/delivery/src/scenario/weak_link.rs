@@ -29,7 +29,8 @@ pub(super) fn add(draft: &mut Draft) {
 }
 
 fn transfer(draft: &mut Draft, sender: usize, receiver: usize) {
-    if draft.scenario.topics > 0 && draft.chance(0.5) {
+    let takes_large_requests = draft.scenario.topics > 0 && !draft.has(Feature::SmallMaxPayload);
+    if takes_large_requests && draft.chance(0.5) {
         let timeout = Duration::from_secs(240);
         let plan =
             Plan { topic: 0, size: 100_000, work: Duration::ZERO, timeout, refuses: false, depth: 0, is_to_any: false };

@@ -152,6 +152,27 @@ fn the_others_get_a_message_although_the_member_that_fetches_it_dies() {
 }
 
 #[test]
+fn the_others_are_told_of_the_loss_if_the_author_dies_in_the_middle() {
+    simulate(async |mut world| {
+        for readers in [3, 8] {
+            let team = Team::new(&mut world, readers, 16_000, 1.0).await;
+            let subscriptions: Vec<Events> = team.others.iter().map(|reader| reader.topic.subscribe()).collect();
+            team.phone.publish(numbered(0..2, 300_000)).await;
+            sleep(seconds(6.0)).await;
+            team.phone.kill();
+
+            // A keeper waits two minutes for an author with a log.
+            let killed_at = Instant::now();
+            for mut events in subscriptions.into_iter().skip(1) {
+                assert!(matches!(next_delivery(&mut events).await, dtt_core::Event::Missed { .. }));
+            }
+            assert_within(killed_at.elapsed().as_millis(), 0..60_000);
+            team.end();
+        }
+    });
+}
+
+#[test]
 fn a_reader_that_is_slower_than_the_author_holds_nobody_up() {
     simulate(async |mut world| {
         let keeper_machine = Machine::new(&mut world);
@@ -192,7 +213,7 @@ enum Interruption {
     Suspension,
 }
 
-/// About 90 kB have come at the interruption. Only what was under way, and the new handshakes, may cost more.
+/// About 90 kB have come at the interruption. Only unfinished pieces, what was in the queue, and the new handshakes may come twice.
 #[test]
 fn an_interrupted_download_goes_on_where_it_stopped() {
     simulate(async |mut world| {
@@ -201,7 +222,7 @@ fn an_interrupted_download_goes_on_where_it_stopped() {
             for interruption in [Interruption::Outage, Interruption::Pause, Interruption::Suspension] {
                 let received = bytes_of_download(&mut world, case, Some(interruption)).await;
                 println!("{interruption:?}, {case:?}: {received} bytes in place of {undisturbed}");
-                assert!(received < undisturbed + 45_000);
+                assert!(received < undisturbed + 60_000);
             }
         }
     });

@@ -137,10 +137,12 @@ impl Replica {
     }
 
     /// Bytes of a pushed payload came so long ago. On a slow link its Have overtakes it, and must cause no request.
-    pub(crate) fn note_arriving(&mut self, id: &SessionId, sender: PeerId, age: Duration) {
+    pub(crate) fn note_arriving(&mut self, id: &SessionId, number: u64, sender: PeerId, age: Duration) {
         let arrived_at = Some(self.now - ms(age));
         let Some(session) = self.index.sessions.get_mut(id) else { return };
-        session.pushed_at = session.pushed_at.max(arrived_at);
+        let is_arriving = |(_, at): &(u64, Millis)| self.now < at + ms(timers::GOSSIP_GRACE);
+        let pushes = session.first_push.into_iter().chain([(number, self.now - ms(age))]);
+        session.first_push = pushes.filter(is_arriving).min_by_key(|(number, at)| (*number, -at));
         if session.gossiped_at < arrived_at {
             session.gossiped_at = arrived_at;
             session.source = sender;

@@ -189,6 +189,7 @@ impl Run<'_> {
             idle.max(session_idle) > limit || is_gap_wait_over()
         };
         if is_over {
+            tracing::debug!(target: "dtt::topic", number, idle_ms = idle, "a download is given up");
             return Err(Stop::Failed);
         }
         if !is_slow {
@@ -196,17 +197,19 @@ impl Run<'_> {
                 .retain(|it| it.peer == download.source || self.links.get(&it.peer).is_some_and(Link::is_neighbor));
         }
         let silent_for = download.silent_for.unwrap_or(progress.idle);
-        self.share_congested(&id, is_first, silent_for, &mut providers);
+        self.share_congested(download, is_first, silent_for, &mut providers);
         Ok(providers)
     }
 
-    fn share_congested(&self, id: &SessionId, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
+    fn share_congested(&self, download: &Download, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
+        let id = &download.id;
         let link = |provider: &Provider| self.links.get(&provider.peer);
         let is_clear_holder =
             |it: &Provider| it.is_holder && link(it).is_some_and(|link| self.routes.is_fast(self.now, link));
         let has_other_source = self.routes.yields(self.now, id) || providers.iter().any(is_clear_holder);
-        // The push may be of this very payload, or it needs the link first.
-        let is_pushed = self.index.sessions[id].pushed_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
+        // A push of this payload, or of an earlier one, needs the link first.
+        let precedes = |(number, at)| number <= download.number && self.now < at + ms(timers::GOSSIP_GRACE);
+        let is_pushed = self.index.sessions[id].first_push.is_some_and(precedes);
 
         let share = if !is_first || has_other_source || is_pushed {
             Share::None

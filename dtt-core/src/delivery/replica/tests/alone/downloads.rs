@@ -108,7 +108,7 @@ fn a_message_is_not_requested_until_2_s_after_its_last_bytes_have_come() {
     let (mut node, id) = (Node::plain(), session(2));
     node.have(1, offer(id, 1, 0));
     for second in 0..=5 {
-        node.until(second * 1000).input(|replica| replica.note_arriving(&id, peer(1), Duration::ZERO));
+        node.until(second * 1000).input(|replica| replica.note_arriving(&id, 0, peer(1), Duration::ZERO));
     }
     assert_eq!(node.until(8000).trace_of(&["want"]), "7000 want 1: 0..1");
 }
