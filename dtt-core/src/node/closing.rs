@@ -48,16 +48,23 @@ pub(super) struct NodeCloser {
     topics: Mutex<Vec<Closer>>,
     /// Stops the topics at once, and begins to close the endpoint.
     shut_down: Box<dyn Fn() + Send + Sync>,
+    /// Lets another process use the node's folder. That process may open the logs at once, so they have to be closed first.
+    release_folder: Box<dyn Fn() + Send + Sync>,
 }
 
 impl NodeCloser {
-    pub(super) fn new(close_timeout: Duration, shut_down: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
+    pub(super) fn new(
+        close_timeout: Duration,
+        shut_down: impl Fn() + Send + Sync + 'static,
+        release_folder: impl Fn() + Send + Sync + 'static,
+    ) -> Arc<Self> {
         let closer = Arc::new(Self {
             close_timeout,
             runtime: Spawner::current(),
             stage: watch::Sender::new(Stage::Open),
             topics: Mutex::default(),
             shut_down: Box::new(shut_down),
+            release_folder: Box::new(release_folder),
         });
         let mut nodes = NODES.lock().unpoisoned();
         nodes.retain(|node| node.strong_count() > 0);
@@ -124,12 +131,15 @@ impl NodeCloser {
             let _shuts_down = ShutDownOnDrop(closer);
             let _ = stage.wait_for(|stage| *stage >= Stage::PeersTold).await;
         };
-        let stages = Stages {
-            peers: peers.boxed(),
-            log: join_all(logs).map(|results| results.into_iter().collect()).boxed(),
-            has_open_log,
-            queues: join_all(queues).map(drop).boxed(),
+        let closer = self.clone();
+        let log = async move {
+            let results = join_all(logs).await;
+            // The shutdown may outlast `close`, and another process may start as soon as `close` has returned.
+            (closer.release_folder)();
+            results.into_iter().collect()
         };
+        let stages =
+            Stages { peers: peers.boxed(), log: log.boxed(), has_open_log, queues: join_all(queues).map(drop).boxed() };
         Closing::new(stages, self.close_timeout, self.runtime.clone())
     }
 
@@ -178,6 +188,12 @@ impl Shutdown {
             None => peers_know.await,
         }
         tell();
+    }
+
+    /// For a node that was dropped, or whose `close` nobody waits for.
+    pub(super) async fn release_folder(&self) {
+        join_all(self.0.topics().into_iter().map(Closer::closed)).await;
+        (self.0.release_folder)();
     }
 
     /// Keeps the node listed until its topics are closed, so that a process that exits waits for their logs.

@@ -240,7 +240,7 @@ impl Node {
 
         tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
         let inner = Arc::new_cyclic(|node: &Weak<Inner>| Inner {
-            closer: Inner::closer(node.clone(), config.close_timeout()),
+            closer: Inner::closer(node.clone(), folder.as_ref().map(Arc::downgrade), config.close_timeout()),
             config,
             endpoint,
             given: OnceLock::new(),
@@ -385,12 +385,18 @@ impl Inner {
         self.topics.lock().await.values().flatten().filter_map(WeakTopic::upgrade).collect()
     }
 
-    fn closer(node: Weak<Self>, close_timeout: Duration) -> Arc<NodeCloser> {
-        NodeCloser::new(close_timeout, move || {
+    fn closer(node: Weak<Self>, folder: Option<Weak<Folder>>, close_timeout: Duration) -> Arc<NodeCloser> {
+        let shut_down = move || {
             if let Some(node) = node.upgrade() {
                 node.shut_down();
             }
-        })
+        };
+        let release_folder = move || {
+            if let Some(folder) = folder.as_ref().and_then(Weak::upgrade) {
+                folder.close();
+            }
+        };
+        NodeCloser::new(close_timeout, shut_down, release_folder)
     }
 
     /// Cancels every topic and closes the endpoint. A task of its own does this, so that an impatient caller cannot
@@ -398,14 +404,12 @@ impl Inner {
     fn shut_down(&self) {
         let Some(shutdown) = self.closer.begin_shutdown() else { return };
         self.token.cancel();
-        // Not in the task below, which may outlast `close`: another process may start as soon as that has returned.
-        if let Some(folder) = &self.folder {
-            folder.close();
-        }
         let router = self.renewal.router.lock().unpoisoned().take();
         let endpoint = self.endpoint.clone();
         let peers_know = self.connections.peers_know();
         let state = self.state.clone();
+        // The folder stays locked even if the node is dropped meanwhile.
+        let folder = self.folder.clone();
         self.runtime.spawn(async move {
             if let Some(state) = state {
                 let save = async move {
@@ -415,11 +419,19 @@ impl Inner {
                 // A task of its own, since it panics if the system has no thread left for the disk.
                 let _ = task::spawn(save).await;
             }
-            shutdown.run(router, peers_know).await;
-            if let Some(released) = endpoint.release() {
-                worker::drop_on_worker(released).await;
-            }
-            sleep(timers::RELEASE_GRACE).await;
+            let close_sockets = async {
+                shutdown.run(router, peers_know).await;
+                if let Some(released) = endpoint.release() {
+                    worker::drop_on_worker(released).await;
+                }
+                sleep(timers::RELEASE_GRACE).await;
+            };
+            let release_folder = async {
+                if folder.is_some() {
+                    shutdown.release_folder().await;
+                }
+            };
+            tokio::join!(close_sockets, release_folder);
             shutdown.finish().await;
         });
     }
