@@ -73,7 +73,9 @@ async def device(folder: Path, ticket: dtt.Ticket) -> None:
         topic = await node.join(ticket, log="log", options="log.reader=device")
         # An earlier version of this program kept its cursor in a file.
         if (saved := folder / "cursor").exists():
-            await topic.commit(int(saved.read_text()))
+            # The cursor is invalid if the log was replaced. The reader then begins at the start of the log.
+            with contextlib.suppress(dtt.InvalidArgumentError):
+                await topic.commit(int(saved.read_text()))
             saved.unlink()
 
         async for event in topic:
