@@ -60,5 +60,12 @@ impl World<'_> {
             }
         }
         self.wait(DISCOVERY).await;
+
+        // A full window of nested requests takes longer on a weak link, but no request outlasts its timeout.
+        let began = tokio::time::Instant::now();
+        let has_open_calls = |world: &Self| lock(&world.trace).calls.iter().any(|it| it.is_last && it.end.is_none());
+        while self.scenario.weak_link.is_some() && has_open_calls(self) && began.elapsed() < PATIENT {
+            self.wait(DISCOVERY).await;
+        }
     }
 }
