@@ -230,6 +230,7 @@ const PERCENTAGES: [(Feature, u32); 86] = [
     (Visitor, 10),
     (Teams, 8),
     (Albums, 40),
+    (WeakLink, 12),
     (ShortRuns, 25),
     (LostKeeperDisk, 50),
     (FullKeeperDisk, 40),
@@ -238,7 +239,6 @@ const PERCENTAGES: [(Feature, u32); 86] = [
     (PassingReaders, 25),
     (LongHistory, 10),
     (Commits, 12),
-    (WeakLink, 12),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -315,7 +315,7 @@ impl Feature {
             WeakLink => {
                 let has_much_data = matches!(other, Flood | LargePayloads | Albums | Fleets | FaultyMember);
                 let takes_minutes = matches!(other, Sensors | Hours | ManyTopics | PassingLogs);
-                other == SlowLink || has_much_data || takes_minutes
+                other == SlowLink || other.concerns_fleets() || has_much_data || takes_minutes
             }
             // A managed topic refuses unsigned messages, and has features of its own for members that break its rules.
             Managed | Removal | LostList => matches!(other, Unsigned | FaultyMember),
