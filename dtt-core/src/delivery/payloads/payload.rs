@@ -5,7 +5,10 @@ use std::{collections::HashMap, time::Duration};
 use bytes::{Bytes, BytesMut};
 use tokio::sync::watch;
 
-use crate::{base::ids::PeerId, wire::v2::Detached};
+use crate::{
+    base::{ids::PeerId, ranges::Ranges},
+    wire::v2::Detached,
+};
 
 /// Responses per payload and peer that bypass the rate limit. A peer downloads on several streams.
 const FREE_RESPONSES: u32 = 8;
@@ -65,6 +68,8 @@ impl Served {
 pub(super) struct Parts {
     pub(super) hashes: Bytes,
     pub(super) pieces: Vec<Option<Bytes>>,
+    /// The pieces that an earlier transfer has left, until the hashes have checked them. They are not requested meanwhile.
+    pub(super) unverified: Ranges,
     /// Piece numbers, in order of arrival.
     pub(super) received: Vec<u32>,
     /// The complete payload. `pieces` are then slices of it, so it is in memory once.
@@ -78,6 +83,7 @@ impl Parts {
         Self {
             hashes: Bytes::new(),
             pieces: vec![None; payload.pieces() as usize],
+            unverified: Ranges::default(),
             received: Vec::new(),
             whole: None,
             given_up: false,
@@ -87,7 +93,14 @@ impl Parts {
     pub(super) fn all(hashes: Vec<u8>, whole: &Bytes) -> Self {
         let pieces = cut(whole);
         let whole = Some(whole.clone());
-        Self { hashes: hashes.into(), received: (0..pieces.len() as u32).collect(), pieces, whole, given_up: false }
+        Self {
+            hashes: hashes.into(),
+            received: (0..pieces.len() as u32).collect(),
+            pieces,
+            unverified: Ranges::default(),
+            whole,
+            given_up: false,
+        }
     }
 
     /// Returns whether the piece is new.

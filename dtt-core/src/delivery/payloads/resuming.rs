@@ -80,6 +80,9 @@ impl Unfinished {
         }
         let interrupted = KeepOnDrop { unfinished: self, payload, parts };
 
+        let kept = self.partials().into_iter().find(|partial| partial.root == payload.root);
+        parts.send_modify(|parts| parts.unverified = kept.map(|kept| kept.pieces).unwrap_or_default());
+
         let ended = CancellationToken::new();
         let transfer = async {
             let _ends = ended.clone().drop_guard();
@@ -90,6 +93,7 @@ impl Unfinished {
             let hashes = async { changes.wait_for(|it| !it.hashes.is_empty()).await.ok().map(|it| it.hashes.clone()) };
             if let Some(hashes) = ended.run_until_cancelled(hashes).await.flatten() {
                 self.restore(payload, parts, |number, piece| payload.has_piece(&hashes, number, piece)).await;
+                parts.send_modify(|parts| parts.unverified = Ranges::default());
             }
         };
         let (is_done, (), ()) = tokio::join!(transfer, verify_kept, self.store_until(&ended, payload, parts));

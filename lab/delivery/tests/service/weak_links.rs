@@ -287,6 +287,31 @@ fn short_runs_that_end_in_the_middle_of_a_download_add_up() {
     });
 }
 
+/// Each sync could carry five pieces, but not if the team's requests share the link.
+#[test]
+fn short_syncs_of_a_suspended_phone_add_up_in_both_directions() {
+    simulate(async |mut world| {
+        for is_upload in [false, true] {
+            let team = Team::new(&mut world, 2, 32_000, 1.0).await;
+            let (author, reader) =
+                if is_upload { (&team.phone, &team.others[0]) } else { (&team.others[1], &team.phone) };
+            let received = || reader.topic.stats().received;
+            author.publish(numbered(0..1, 256_000)).await;
+            sleep(seconds(0.3)).await;
+            let node = team.phone.peer.node.clone();
+            team.phone.peer.run(async move { node.suspend().await }).await;
+
+            for _ in 0..9 {
+                let node = team.phone.peer.node.clone();
+                let _ = team.phone.peer.run(async move { node.sync(seconds(3.0)).await }).await;
+                sleep(seconds(2.0)).await;
+            }
+            assert_eq!(received(), 1, "upload: {is_upload}");
+            team.end();
+        }
+    });
+}
+
 #[test]
 fn two_members_without_a_dht_talk_again_right_after_a_short_outage() {
     simulate(async |mut world| {

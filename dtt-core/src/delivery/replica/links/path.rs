@@ -7,6 +7,8 @@ use crate::{
 
 #[derive(Debug, Default)]
 pub(crate) struct Path {
+    /// When the peer last answered a watch, which it does on each new connection.
+    pub(crate) opened_at: Option<Millis>,
     congested_at: Option<Millis>,
     /// The time of the last measurement, if that has shown no queue.
     clear_at: Option<Millis>,

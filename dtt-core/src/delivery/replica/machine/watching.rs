@@ -149,9 +149,11 @@ impl Replica {
         }
 
         let stamp = self.links.tick();
+        let now = self.now;
         let Some(link) = self.watched(task) else { return };
         link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
         let misses_a_call = link.omits_acks_of(own_from);
+        link.fetch.path.opened_at = Some(now);
 
         self.directory.note_response(&task.peer);
         self.index.backlog.set_gossip_paused(&task.peer, false);

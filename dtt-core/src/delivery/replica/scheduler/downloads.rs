@@ -37,6 +37,9 @@ pub(crate) struct Progress {
     /// The time since the last piece, or else since the start.
     pub(crate) idle: Duration,
     pub(crate) has_hashes: bool,
+    /// Whether the payload needs several requests, and whether two of its pieces have come in quick succession.
+    pub(crate) is_large: bool,
+    pub(crate) is_fast: bool,
     pub(crate) has_pieces: bool,
     /// Whether an open response offers a missing piece.
     pub(crate) is_offered: bool,
@@ -60,6 +63,8 @@ pub(crate) enum Share {
     /// Its path is congested. Further requests would gain nothing, and an interruption would lose a part of a piece on each. It is not
     /// asked for a piece that is late at another peer, since every piece is late.
     One,
+    /// It is asked only while the download has no other request.
+    Alone,
     /// Its path is congested, and is needed for something else. Open requests end.
     None,
 }
@@ -82,6 +87,8 @@ pub(super) struct Clock {
     expected_at: Millis,
     /// The lowest number whose download is running, and when that last polled.
     first: (u64, Millis),
+    /// Whether any of the downloads has been fast.
+    is_fast: bool,
 }
 
 impl Scheduler {
@@ -103,6 +110,7 @@ impl Scheduler {
             polled_at: now,
             expected_at: now,
             first: (u64::MAX, now),
+            is_fast: false,
         });
         clock.polled_at = now;
         clock
@@ -154,6 +162,8 @@ impl Run<'_> {
             clock.first = (number, now);
         }
         let is_first = clock.first.0 == number;
+        clock.is_fast |= progress.is_fast;
+        let is_fast = clock.is_fast;
 
         // Bytes and routes show that pieces are on their way. They could come forever, so they count only for a limited time.
         let awake = now - clock.began.max(self.awake_since).max(arrived);
@@ -198,7 +208,26 @@ impl Run<'_> {
         }
         let silent_for = download.silent_for.unwrap_or(progress.idle);
         self.share_congested(download, is_first, silent_for, &mut providers);
+        if progress.is_large && !is_fast {
+            self.share_new(is_first, silent_for, &mut providers);
+        }
         Ok(providers)
+    }
+
+    /// Begins with one request if all connections are new. A short `sync` on a weak link ends before a queue shows, and requests that
+    /// shared the link would not finish a single piece. A new connection's congestion window allows no more than one request anyway.
+    fn share_new(&self, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
+        let links = providers.iter().filter_map(|it| self.links.get(&it.peer)).filter(|link| link.is_connected());
+        let opened_at = links.map(|link| link.fetch.path.opened_at.unwrap_or(Millis::MIN)).min().unwrap_or(self.now);
+        let is_new = self.now < opened_at + ms(timers::CONGESTION_MEMORY);
+        let has_stalled = silent_for > timers::FAR_WAIT && self.now > opened_at + ms(timers::FAR_WAIT);
+        if !is_new || has_stalled {
+            return;
+        }
+
+        for provider in providers.iter_mut().filter(|it| it.share != Share::None) {
+            provider.share = if is_first { Share::Alone } else { Share::None };
+        }
     }
 
     fn share_congested(&self, download: &Download, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
