@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, run_program
@@ -50,7 +51,7 @@ asyncio.run(main(float(sys.argv[1])))
 """
 
 
-def test_neither_end_of_a_connection_sends_what_the_kernel_refuses(tmp_path):
+def test_neither_end_of_a_connection_sends_what_the_kernel_refuses(tmp_path: Path) -> None:
     library = str(tmp_path / "kernel.so")
     subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=KERNEL, text=True, check=True)
     done = run_program(PROGRAM, str(PATIENCE), LD_PRELOAD=library)
