@@ -60,8 +60,6 @@ pub(crate) const REORDER_WAIT: Duration = Duration::from_millis(300);
 pub(crate) const GOSSIP_GRACE: Duration = Duration::from_secs(2);
 /// If no link offers a message for so long, its author and the keepers are asked.
 pub(crate) const FAR_WAIT: Duration = Duration::from_secs(1);
-/// Within this time, a keeper whose disk works again has repeated its commit, which it does each second, and has said so.
-pub(crate) const STORING_RECHECK_TIME: Duration = Duration::from_secs(3);
 /// After a pause all neighbors may be gone, so gaps wait this long for a new one.
 pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(30);
 /// How long a newcomer holds messages back for what was published just before it joined.

@@ -3,7 +3,7 @@
 //! It has two kinds of facts. The store's receipts only grow, and a log keeps them. A link's acknowledgments say what its peer has now, and
 //! end with the watch. A message's state is derived from both each time that a call asks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::{
     confirmation::{self, Facts, Quorum, State},
@@ -25,13 +25,8 @@ use crate::{
     wire::v2::replication::Have,
 };
 
-/// The keepers whose receipts are remembered by name. Forgetting one only makes a `sync` wait for a working keeper.
-const MAX_NAMED_RECEIPTS: usize = 64;
-
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// What each keeper has confirmed of the present session. The store's receipts do not say whose they are.
-    named_receipts: BTreeMap<(SessionId, PeerId), Ranges>,
     /// The peers that have other messages under the numbers of one of this node's sessions. They confirm nothing of that session.
     conflicts: BTreeSet<(SessionId, PeerId)>,
     /// Whether the options say that this node's messages are meant for a keeper.
@@ -82,31 +77,10 @@ impl Ledger {
 
         let acknowledged = have.confirmed.with(&have.trimmed).within(&published);
         record(index, id, is_keeper, &acknowledged);
-        if is_keeper && id == index.own {
-            self.name_receipt(id, peer, &acknowledged);
-        }
 
         if let Some(watch) = watch {
             watch.acks.entry(id).or_default().update(now, have, &published);
         }
-    }
-
-    fn name_receipt(&mut self, id: SessionId, keeper: PeerId, numbers: &Ranges) {
-        let known = self.named_receipts.entry((id, keeper)).or_default();
-        *known = known.with(numbers);
-
-        if self.named_receipts.len() > MAX_NAMED_RECEIPTS {
-            let progress = self.named_receipts.iter().map(|(key, numbers)| (key.0.session, numbers.end(), *key));
-            if let Some((.., furthest_behind)) = progress.min() {
-                self.named_receipts.remove(&furthest_behind);
-            }
-        }
-    }
-
-    /// Whether keepers other than these have confirmed all of the numbers of the present session.
-    pub(super) fn is_confirmed_without(&self, keepers: &[PeerId], id: &SessionId, numbers: &Ranges) -> bool {
-        let others = self.named_receipts.iter().filter(|((of, keeper), _)| of == id && !keepers.contains(keeper));
-        others.fold(numbers.clone(), |open, (_, confirmed)| open.without(confirmed)).is_empty()
     }
 }
 
@@ -405,25 +379,5 @@ impl Facts for Messages<'_> {
 
     fn is_isolated(&self) -> bool {
         self.evidence.links.is_isolated()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn beyond_the_limit_the_keeper_that_has_confirmed_least_is_forgotten() {
-        let id = SessionId { author: [0; 32], session: 1, signed: true };
-        let only = |number: u8| Ranges::of(number.into(), u64::from(number) + 1);
-        let mut ledger = Ledger::default();
-        for keeper in 0..64 {
-            ledger.name_receipt(id, [keeper; 32], &only(keeper));
-        }
-        assert!(ledger.is_confirmed_without(&[], &id, &Ranges::of(0, 64)));
-
-        ledger.name_receipt(id, [64; 32], &only(64));
-        assert!(!ledger.is_confirmed_without(&[], &id, &only(0)));
-        assert!(ledger.is_confirmed_without(&[], &id, &Ranges::of(1, 65)));
     }
 }

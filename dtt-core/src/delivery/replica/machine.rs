@@ -157,8 +157,8 @@ struct SyncCall {
     /// The present session, and those of its messages in the log that no keeper has acknowledged since it has answered the call.
     session: SessionId,
     unacknowledged: Ranges,
-    /// The keepers that have answered and lacked some of them, unless the call does without those keepers.
-    lacking_keepers: BTreeSet<PeerId>,
+    /// Whether a keeper has answered, and has lacked some of them.
+    has_met_lacking_keeper: bool,
 }
 
 /// The replica's share of a topic's statistics.
@@ -378,7 +378,6 @@ impl Replica {
     /// A paused node watches its neighbors, but requests nothing, dials nobody and gives nothing up.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
-        self.tell_storing();
         self.awake_since = self.now + if self.has_neighbors() { 0 } else { ms(timers::RESUME_WAIT) };
         self.run_by(self.now);
         if !is_paused {
@@ -410,7 +409,6 @@ impl Replica {
             self.reconcile_again();
             self.visit_keepers();
         }
-        self.tell_storing();
         self.tell_caught_up();
     }
 

@@ -79,7 +79,7 @@ pub struct Watch {
     /// Set by an outbox whose log has messages of other node ids. [`Update::CaughtUp`] then covers all that it offers of those, too.
     #[serde(deserialize_with = "trailing::or_default")]
     pub has_earlier_ids: bool,
-    /// Asks for [`Update::Storing`].
+    /// Only 0.1.11 sets and reads this field. It asks for [`Update::Storing`].
     #[serde(deserialize_with = "trailing::or_default")]
     pub wants_storing: bool,
     #[serde(deserialize_with = "trailing::or_default")]
@@ -144,7 +144,7 @@ pub enum Update {
     CaughtUp,
     /// The bytes of messages and payloads that the responder has received from anybody since the last such frame.
     Downloaded(u32),
-    /// Whether the responder, a keeper, can store messages now. It cannot while it is paused or its disk fails. A watch begins with true.
+    /// Only 0.1.11 sends and reads this frame. It says whether the responder, a keeper, can store messages now.
     Storing(bool),
     /// The late sessions that are on their way to the responder, and whether the responder asks the opener to send it no gossip. Each
     /// frame replaces the one before. A watch begins without routes, and with gossip.

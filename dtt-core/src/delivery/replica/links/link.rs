@@ -68,8 +68,6 @@ pub(crate) struct Watch {
     pub(crate) upload: Upload,
     /// Whether the log had no message of this node when the request was made.
     pub(crate) has_nothing_to_upload: bool,
-    /// Whether the peer has said that it is paused, or that its disk fails.
-    pub(crate) cannot_store: bool,
     /// The late sessions that are on their way to the peer.
     pub(crate) routes: BTreeMap<SessionId, Route>,
 }
@@ -315,10 +313,6 @@ impl Link {
                 _ => LinkState::Dialing,
             },
         }
-    }
-
-    pub(crate) fn cannot_store(&self) -> bool {
-        self.watch().is_some_and(|watch| watch.cannot_store)
     }
 
     /// Whether the peer has yet to say what it holds, and has not failed to.

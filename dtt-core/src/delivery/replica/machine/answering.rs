@@ -1,7 +1,5 @@
 //! The answers to `sync`, and `HistoryEnd`. Each rests on the ledger or on a catch-up.
 
-use std::collections::BTreeSet;
-
 use super::{Replica, SyncCall};
 use crate::{
     base::{
@@ -46,7 +44,7 @@ impl Replica {
             unstored,
             session,
             unacknowledged,
-            lacking_keepers: BTreeSet::new(),
+            has_met_lacking_keeper: false,
         };
         self.syncs.insert(call, sync);
         self.renew_watches(|link| link.omits_acks_of(oldest));

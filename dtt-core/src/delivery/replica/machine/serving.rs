@@ -134,13 +134,6 @@ impl Replica {
         }
     }
 
-    /// Tells the watchers when this keeper stops storing messages, and when it goes on.
-    pub(super) fn tell_storing(&mut self) {
-        if let Some(log) = self.index.store.log.as_ref().filter(|_| self.is_keeper()) {
-            self.watchers.set_storing(!self.is_paused && !log.is_failing());
-        }
-    }
-
     /// Tells each watcher that waits for it when this keeper has taken the watcher's own messages.
     pub(super) fn tell_caught_up(&mut self) {
         for (peer, mut upload) in std::mem::take(&mut self.watchers.uploads) {

@@ -7,15 +7,11 @@
 use super::{Replica, SyncCall};
 use crate::{
     base::{ids::PeerId, timeline::Millis},
-    delivery::{
-        replica::{
-            io::Stamp,
-            ledger,
-            links::{Link, Subject, Upload},
-        },
-        timers::{self, ms},
+    delivery::replica::{
+        io::Stamp,
+        ledger,
+        links::{Link, Subject, Upload},
     },
-    discovery::findings::PeerKind,
     wire::v2::replication::Have,
 };
 
@@ -83,7 +79,7 @@ impl Replica {
     pub(super) fn end_of_upload(&mut self, sync: &mut SyncCall) -> Option<bool> {
         let has_uploaded = self.links.uploaded >= sync.stamp;
         let mut keepers = self.keepers_without_present_session(sync);
-        sync.lacking_keepers.extend(&keepers);
+        sync.has_met_lacking_keeper |= !keepers.is_empty();
         if !has_uploaded {
             keepers.extend(self.links.active_peers(|link| link.upload() == Upload::Awaited));
         }
@@ -92,20 +88,9 @@ impl Replica {
             self.ask_all_keepers();
         }
 
-        if !keepers.is_empty() && self.may_do_without(&keepers, sync) {
-            // A keeper learns only at its next commit that its disk works again, so its word from before the call may be out of date.
-            let is_current_at = sync.since + ms(timers::STORING_RECHECK_TIME);
-            if self.now < is_current_at {
-                self.run_by(is_current_at);
-            } else if self.has_waited_in_vain(sync.since) {
-                sync.lacking_keepers.retain(|keeper| !keepers.contains(keeper));
-                keepers.clear();
-            }
-        }
-
         if keepers.is_empty() {
             let has_broken_off = !has_uploaded && self.links.upload_broke_off >= sync.stamp;
-            let has_left_lacking = !sync.lacking_keepers.is_empty() && !sync.unacknowledged.is_empty();
+            let has_left_lacking = sync.has_met_lacking_keeper && !sync.unacknowledged.is_empty();
             return Some(!has_broken_off && !has_left_lacking);
         }
 
@@ -113,24 +98,6 @@ impl Replica {
             self.links.need(self.now, keeper);
         }
         None
-    }
-
-    /// Whether a call may end although these keepers lack messages: none of them can store, and an absent keeper has confirmed the messages.
-    fn may_do_without(&self, lacking: &[PeerId], sync: &SyncCall) -> bool {
-        if !lacking.iter().all(|keeper| self.links.get(keeper).is_some_and(Link::cannot_store)) {
-            return false;
-        }
-
-        // A receipt of an earlier run does not say whose it is. If there is no other keeper, it is from one of these, whose disk was replaced.
-        let known = self.directory.known(PeerKind::Keeper).chain(self.links.required.iter().copied());
-        let others: Vec<PeerId> = known.filter(|it| self.links.counts_for_sync(it) && !lacking.contains(it)).collect();
-        let may_answer = |keeper: &PeerId| self.links.get(keeper).is_some_and(Link::is_connecting);
-        if others.is_empty() || others.iter().any(may_answer) {
-            return false;
-        }
-
-        let is_present_stored = self.ledger.is_confirmed_without(lacking, &sync.session, &sync.unacknowledged);
-        is_present_stored && self.index.store.unstored_sessions().iter().all(|id| *id == sync.session)
     }
 
     /// Takes what the answering keepers have stored or declined off the call's list. Returns those keepers if anything is left.

@@ -68,7 +68,7 @@ impl Replica {
             own_end,
             has_other_host: false,
             has_earlier_ids,
-            wants_storing: self.index.has_log(),
+            wants_storing: false,
             serial: None,
             wants_routes: self.takes_messages() || is_neighbor,
             wants_downloads: is_neighbor,
@@ -103,7 +103,7 @@ impl Replica {
     pub(crate) fn update(&mut self, task: TaskId, is_keeper: bool, update: Update) {
         match update {
             Update::Hello(hello) => self.hello(task, hello, false),
-            Update::Digests(_) => {}
+            Update::Digests(_) | Update::Storing(_) => {}
             Update::Haves(haves, reply) => {
                 self.evict();
                 for have in &haves {
@@ -119,11 +119,6 @@ impl Replica {
             }
             Update::Synced(search) => self.note_round(task, search),
             Update::CaughtUp => self.note_upload(task),
-            Update::Storing(can_store) => {
-                if let Some(watch) = self.watched(task).and_then(Link::watch_mut) {
-                    watch.cannot_store = !can_store;
-                }
-            }
             Update::Routes(routes, pauses_gossip) => self.take_routes(task, routes, pauses_gossip),
             Update::Downloaded(bytes) => self.index.backlog.note_report(self.now, &task.peer, bytes.into()),
         }
