@@ -17,6 +17,7 @@ use crate::{
         ranges::Ranges,
         timeline::Millis,
     },
+    delivery::timers::{self, ms},
     discovery::findings::{Contact, PeerKind},
 };
 
@@ -58,6 +59,10 @@ pub(super) struct CatchUp {
     /// Set when the search has ended and one source has answered. Members that come later are sources only if they are keepers, or a steady
     /// stream of newcomers would hold the catch-up up for good.
     members_until: Option<Stamp>,
+    /// Whether a program's `sync` or `values` waits for it. Such a call also asks the keepers that seem to be gone.
+    is_of_call: bool,
+    /// Until when that call waits for those keepers. It is set together with `members_until`.
+    suspects_until: Option<Millis>,
     targets: Option<Targets>,
     /// The newest sessions that keepers and other sources have dropped, and that this node's log has never heard of.
     forgotten_by_keepers: Option<Millis>,
@@ -73,7 +78,26 @@ struct Targets {
 
 impl CatchUp {
     pub(super) fn new(since: Stamp, scope: Scope) -> Self {
-        Self { scope, since, members_until: None, targets: None, forgotten_by_keepers: None, forgotten_by_others: None }
+        Self {
+            scope,
+            since,
+            members_until: None,
+            is_of_call: false,
+            suspects_until: None,
+            targets: None,
+            forgotten_by_keepers: None,
+            forgotten_by_others: None,
+        }
+    }
+
+    /// The catch-up of a call of `sync` or `values`.
+    pub(super) fn of_call(since: Stamp, scope: Scope) -> Self {
+        Self { is_of_call: true, ..Self::new(since, scope) }
+    }
+
+    /// When the wait for the suspected keepers ends.
+    pub(super) fn deadline(&self) -> Option<Millis> {
+        self.suspects_until
     }
 
     fn subject(&self) -> Subject {
@@ -129,11 +153,14 @@ impl CatchUp {
             && !link.has_failed(self.since)
     }
 
-    /// Whether a listed keeper may answer. Another member's failed dial suffices to give it up only if some keeper has answered.
+    /// Whether a listed keeper may answer. A suspected keeper may have restarted behind a NAT, so each call gives it a short time. For other
+    /// catch-ups, another member's failed dial suffices to give the keeper up if some keeper has answered.
     fn is_worth_waiting_for(&self, sources: &Sources<'_>, peer: &PeerId) -> bool {
-        let may_be_first_keeper =
-            || !self.has_keeper(sources.links) && sources.directory.may_answer_own_dial(sources.now, peer);
-        sources.directory.unsuspected().any(|keeper| keeper == *peer) || may_be_first_keeper()
+        let Sources { now, directory, links, .. } = *sources;
+        let asks_suspects = self.is_of_call && self.suspects_until.is_none_or(|until| now < until);
+        let is_asked_suspect = asks_suspects && directory.get(peer).is_some();
+        let may_be_first_keeper = || !self.has_keeper(links) && directory.may_answer_own_dial(now, peer);
+        is_asked_suspect || directory.unsuspected().any(|keeper| keeper == *peer) || may_be_first_keeper()
     }
 
     /// Whether a known or named keeper has not answered, or a member of the ticket that may be a full member.
@@ -233,6 +260,9 @@ impl CatchUp {
                 return false;
             }
             self.members_until.get_or_insert(links.clock());
+            if self.is_of_call {
+                self.suspects_until.get_or_insert(sources.now + ms(timers::FAR_WAIT));
+            }
             let waits_for_keeper =
                 matches!(self.scope, Scope::Values(Purpose::Read | Purpose::ProveAbsence | Purpose::Replay))
                     && self.is_partial(links);

@@ -443,6 +443,9 @@ impl Replica {
         }
         self.answer_confirms();
         self.answer_value_calls();
+        if let Some(at) = self.catch_ups().filter_map(CatchUp::deadline).filter(|at| now < *at).min() {
+            self.run_by(at);
+        }
 
         self.send_ack_mode();
         self.begin_rounds();

@@ -33,8 +33,9 @@ impl Replica {
         let mut unstored = unanswered.clone();
         unstored.retain(|(id, numbers)| !self.is_stored(id, numbers));
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
+        self.redial_suspected_keepers();
         let stamp = self.links.tick();
-        let catch_up = self.syncs_by_catch_up().then(|| CatchUp::new(stamp, Scope::Messages));
+        let catch_up = self.syncs_by_catch_up().then(|| CatchUp::of_call(stamp, Scope::Messages));
         let session = self.index.own;
         let unacknowledged = self.index.store.logged(&session, |it| it.numbers.clone());
         let sync = SyncCall {

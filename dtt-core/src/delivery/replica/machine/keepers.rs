@@ -207,6 +207,17 @@ impl Replica {
         }
     }
 
+    /// A call waits only briefly for a suspected keeper, so the dial must not wait for the link's backoff.
+    pub(super) fn redial_suspected_keepers(&mut self) {
+        let suspected = self.directory.other_entries().filter(|entry| entry.is_suspected);
+        let keepers: Vec<PeerId> = suspected.map(|entry| entry.advertisement.keeper).collect();
+        for keeper in keepers {
+            if self.links.get(&keeper).is_some_and(Link::is_failing) {
+                self.restart(keeper);
+            }
+        }
+    }
+
     /// Whether a former neighbor is a keeper that is dialed once more.
     pub(super) fn is_keeper_worth_a_dial(&self, peer: &PeerId) -> bool {
         let Some(link) = self.links.get(peer) else { return false };

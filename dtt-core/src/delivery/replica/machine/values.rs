@@ -50,7 +50,15 @@ impl Replica {
     /// Answers `call` when the node has caught up on values. A round counts if its stamp is the returned one, or later.
     pub(crate) fn catch_up_values(&mut self, call: CallId, purpose: Purpose) -> Stamp {
         let since = self.links.tick();
-        self.value_calls.insert(call, CatchUp::new(since, Scope::Values(purpose)));
+        let scope = Scope::Values(purpose);
+        // A write only looks its key up, and must not be slow for as long as some keeper sleeps.
+        let catch_up = if purpose == Purpose::Write {
+            CatchUp::new(since, scope)
+        } else {
+            self.redial_suspected_keepers();
+            CatchUp::of_call(since, scope)
+        };
+        self.value_calls.insert(call, catch_up);
         self.run_by(self.now);
         since
     }
