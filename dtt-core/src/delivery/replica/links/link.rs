@@ -62,6 +62,8 @@ pub(crate) struct Watch {
     pub(crate) round: Option<Stamp>,
     /// The watch acknowledges this node's sessions from this one on. `None` until the request is made.
     pub(crate) own_from: Option<u64>,
+    /// Whether it leaves out earlier sessions that lack a keeper's receipt, because the peer was not known to be a keeper.
+    pub(crate) omits_receipts: bool,
     pub(crate) acks: BTreeMap<SessionId, Ack>,
     /// The mode that the peer was last sent. `None` if its release knows none.
     pub(crate) ack_mode: Option<AckMode>,

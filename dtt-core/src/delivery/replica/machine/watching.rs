@@ -19,6 +19,7 @@ use crate::{
         },
         timers::{self, ms},
     },
+    discovery::findings::PeerKind,
     gossip::NeighborKind,
     wire::v2::replication::{Have, Hello, MAX_AUTHORS, SearchStatus, Update, Watch},
 };
@@ -31,10 +32,14 @@ impl Replica {
         let last_logged = ledger::last_logged(&self.index).map(|(id, end)| (id.session, end));
         let own_end = last_logged.or(has_earlier_ids.then_some((self.index.own.session, 0)));
 
-        // The statistics need the missing receipts even if no call does. A leaf has none to give.
-        let is_of_leaf = self.links.get(&task.peer).is_some_and(|link| link.kind() == NeighborKind::Leaf);
-        let unstored = if is_of_leaf { BTreeSet::new() } else { self.index.store.unstored_sessions() };
+        // The statistics need the missing receipts even if no call does. Only a keeper has such receipts.
+        let mut unstored = self.index.store.unstored_sessions();
         let calls_from = self.own_from();
+        let is_covered = |id: &SessionId| id.session >= calls_from;
+        let omits_receipts = !self.is_known_keeper(&task.peer) && !unstored.iter().all(is_covered);
+        if omits_receipts {
+            unstored.clear();
+        }
         let own_from = unstored.iter().map(|id| id.session).fold(calls_from, u64::min);
 
         // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
@@ -49,6 +54,7 @@ impl Replica {
         let only_authors = only_authors.filter(|authors| authors.len() <= MAX_AUTHORS);
 
         // A leaf that takes no messages has only its own to offer.
+        let is_of_leaf = self.links.get(&task.peer).is_some_and(|link| link.kind() == NeighborKind::Leaf);
         let compared = if is_of_leaf {
             self.index.sessions.range(sessions_of(task.peer, 0))
         } else {
@@ -87,11 +93,17 @@ impl Replica {
                 open.has_nothing_to_upload = own_end.is_none();
                 // Of the sessions before this one, the watch covers only some.
                 open.own_from = Some(calls_from);
+                open.omits_receipts = omits_receipts;
                 open.ack_mode = Some(watch.ack_mode);
                 open.round = Some(round);
             }
         }
         (watch, summary)
+    }
+
+    fn is_known_keeper(&self, peer: &PeerId) -> bool {
+        let has_said_so = self.links.get(peer).is_some_and(Link::is_keeper);
+        has_said_so || self.directory.known(PeerKind::Keeper).any(|keeper| keeper == *peer)
     }
 
     /// How many of the newest messages a peer is asked for.
@@ -148,6 +160,7 @@ impl Replica {
         let Some(link) = self.watched(task) else { return };
         link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
         let misses_a_call = link.omits_acks_of(own_from);
+        let misses_receipts = link.is_keeper() && link.watch().is_some_and(|watch| watch.omits_receipts);
         link.fetch.path.opened_at = Some(now);
 
         self.directory.note_response(&task.peer);
@@ -155,7 +168,7 @@ impl Replica {
         self.note_reader(task.peer, hello.reports_downloads);
         self.is_mixed |= hello.keeper.is_none();
         self.note_accepted_clock();
-        if misses_a_call {
+        if misses_a_call || misses_receipts {
             self.renew_watch(task.peer);
         }
         self.run_by(self.now);
