@@ -474,6 +474,7 @@ impl Replica {
             offset: self.offset,
             awake_since: self.awake_since,
             is_mixed: self.is_mixed,
+            is_searching: self.search.is_running(),
         }
     }
 
