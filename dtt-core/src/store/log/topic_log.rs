@@ -50,7 +50,8 @@ use crate::{
     },
 };
 
-/// The limit on pending bytes, in memory and in the journal, is the log's size clamped to this range.
+/// The limit on pending bytes, in memory and in the journal, is a quarter of the log's size, clamped to this range. A commit comes before
+/// the trimming, so the files have to hold the pending bytes beside a full log.
 const MAX_PENDING: u64 = 16 << 20;
 const MIN_PENDING: u64 = 1 << 20;
 
@@ -425,7 +426,7 @@ impl Log {
     }
 
     fn max_pending(&self) -> u64 {
-        self.size.clamp(MIN_PENDING, MAX_PENDING)
+        (self.size / 4).clamp(MIN_PENDING, MAX_PENDING)
     }
 
     /// Whether the pending bytes are below their limit.
