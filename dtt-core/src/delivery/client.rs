@@ -180,6 +180,11 @@ impl Client {
         self.delivery.update(|replica| replica.note_burst(is_fast));
     }
 
+    /// The watch of the peer takes the connection, and reports a failure.
+    pub(super) async fn dial(self) {
+        let _ = timeout(timers::LINK_LINGER, self.control.peers.dial_anew(self.peer)).await;
+    }
+
     /// Fetches messages. The response may be silent for `limit`.
     pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
         let room = history::wait_for_room(&self.delivery, &self.subscribers, &sessions).await.filter(|_| !is_legacy);

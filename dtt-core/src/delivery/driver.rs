@@ -147,7 +147,7 @@ impl DeliveryDriver {
         None
     }
 
-    /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk.
+    /// Whether messages are taken from the gossip layer and from responses. While they are not, the peers wait for a slow disk.
     pub(crate) fn takes_messages(&self) -> bool {
         self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing())
     }
@@ -291,10 +291,10 @@ impl DeliveryDriver {
             self.timer.reset(deadline);
         }
 
-        let has_capacity = self.log_has_capacity();
+        let takes_messages = self.takes_messages();
         let timer = OptionFuture::from((!is_due).then_some(&mut self.timer));
         tokio::select! {
-            Some(fetched) = self.fetched.1.recv(), if has_capacity => return self.take_all_fetched(fetched),
+            Some(fetched) = self.fetched.1.recv(), if takes_messages => return self.take_all_fetched(fetched),
             Some((number, content)) = self.payloads.next() => self.end_fetch(number, content),
             Some(Ok(())) = OptionFuture::from(self.log_status.as_mut().map(watch::Receiver::changed)) => {
                 self.apply(Replica::log_changed);
@@ -310,15 +310,11 @@ impl DeliveryDriver {
         Vec::new()
     }
 
-    fn log_has_capacity(&self) -> bool {
-        self.delivery.log.as_ref().is_none_or(|log| log.has_capacity())
-    }
-
     /// Also takes what waits behind `first`, so that the topic's loop runs once for all of it.
     fn take_all_fetched(&mut self, first: Fetched) -> Vec<Bytes> {
         let mut envelopes = Vec::from_iter(self.take_fetched(first));
         for _ in 0..self.fetched.1.len() {
-            if !self.log_has_capacity() {
+            if !self.takes_messages() {
                 break;
             }
             let Ok(fetched) = self.fetched.1.try_recv() else { break };
@@ -363,6 +359,7 @@ impl DeliveryDriver {
                 self.spawn(task, Duration::ZERO, |client| client.await_stored(AwaitStored { id, number }).boxed())
             }
             Action::Burst(task) => self.spawn(task, Duration::ZERO, |client| client.send_burst().boxed()),
+            Action::Dial(task) => self.spawn(task, Duration::ZERO, |client| client.dial().boxed()),
             Action::Cancel(number) => drop(self.tasks.remove(&number)),
             Action::Address(keeper, address) => {
                 if let Ok(keeper) = EndpointId::from_bytes(&keeper) {

@@ -40,6 +40,11 @@ impl Attempts {
         self.last + Backoff::doubling(timers::MIN_DIAL_BACKOFF, cap).after_failing_for(failing_for)
     }
 
+    /// Whether the last attempt has only just begun.
+    pub(crate) fn is_fresh(&self) -> bool {
+        self.last.elapsed() < timers::MIN_DIAL_BACKOFF
+    }
+
     /// Whether nobody has wanted another attempt.
     pub(crate) fn is_stale(&self) -> bool {
         self.last.elapsed() > timers::MAX_DIAL_BACKOFF * 2

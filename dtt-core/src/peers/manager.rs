@@ -395,6 +395,12 @@ impl Peers {
             .boxed()
     }
 
+    /// Like [`Peers::dial`], for a caller that waits only briefly. An older dial repeats its packets too rarely for that caller.
+    pub(crate) fn dial_anew(&self, peer: EndpointId) -> Dial {
+        self.with(&peer, Entry::retire_old_dial);
+        self.dial(peer, DialPriority::Waiting)
+    }
+
     /// Waits until [`Peers::dial`] would take a cached peer.
     pub(crate) async fn due(&self, peer: EndpointId) {
         let is_due = |entry: &mut Entry| {

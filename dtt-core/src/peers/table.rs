@@ -121,6 +121,14 @@ impl Entry {
         })
     }
 
+    /// Keeps the next caller from sharing a dial that has had no answer for a while. That dial goes on for those who wait for it.
+    pub(super) fn retire_old_dial(&mut self) {
+        if !self.backoff.is_some_and(|attempts| attempts.is_fresh()) {
+            self.dials[DialRoute::Addresses as usize] = None;
+            self.has_failed = false;
+        }
+    }
+
     pub(super) fn dial_failed(&mut self) {
         self.has_failed = true;
     }

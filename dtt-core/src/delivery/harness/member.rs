@@ -316,7 +316,8 @@ impl Member {
                         self.effects.push_back(Effect::Answer(call, answer == SyncOutcome::Complete));
                     }
                     // Members are dialed by their ids, and there is neither discovery nor gossip's flow control here.
-                    Action::Address(..) | Action::Burst(_) | Action::Flow(..) | Action::Search(_) => {}
+                    Action::Address(..) | Action::Burst(_) | Action::Dial(_) | Action::Flow(..) | Action::Search(_) => {
+                    }
                 }
             }
         }

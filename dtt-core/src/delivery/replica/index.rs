@@ -7,6 +7,7 @@ mod arrivals;
 mod claims;
 mod eviction;
 mod forgotten;
+mod full_disk;
 mod haves;
 mod releasing;
 
@@ -111,6 +112,8 @@ pub(super) struct Index {
     pub(super) forgotten: Option<Forgotten>,
     /// When last nobody waited for more of the history.
     pub(super) history_unneeded_at: Millis,
+    /// Whether the log takes nothing now: see `index/full_disk.rs`.
+    pub(super) skips_log: bool,
     pub(super) missed: u64,
     pub(super) contradictions: u64,
     /// The sessions that hold up their authors' later sessions, and the active sessions that are held up.
@@ -165,6 +168,7 @@ impl Index {
             outputs: VecDeque::new(),
             forgotten: None,
             history_unneeded_at: Millis::MIN,
+            skips_log: false,
             missed: 0,
             contradictions: 0,
             pending: ByAuthor::default(),
@@ -274,9 +278,13 @@ impl Index {
         Ranges::of(next, session.end()).with(&self.holes(id, next)).without(&session.arrived(counts))
     }
 
-    /// The numbers to request: those that are lacking, and of which no envelope has arrived.
+    /// The numbers to request: those that are lacking, and of which no envelope has arrived. A log that is skipped wants none.
     pub(super) fn wanted(&self, id: &SessionId) -> Ranges {
-        self.lacking(id, |_| true)
+        let lacking = self.lacking(id, |_| true);
+        match self.sessions.get(id).filter(|_| self.skips_log) {
+            Some(session) => lacking.without(&Ranges::of(0, session.positions.next())),
+            None => lacking,
+        }
     }
 
     /// The `count` newest messages among those that `held` names, by session.

@@ -397,6 +397,7 @@ impl Replica {
     pub(crate) fn log_changed(&mut self) {
         let Some(log) = &self.index.store.log else { return };
         let changes = log.take_changes();
+        self.follow_disk();
         self.index.forget_written();
         self.advertise_stored(&changes.sessions);
         if let Some(offset) = self.confirmed_offset {
@@ -412,11 +413,21 @@ impl Replica {
         self.tell_caught_up();
     }
 
+    /// Notes whether the log takes messages. If it does again, the members are asked for what it has skipped.
+    fn follow_disk(&mut self) {
+        if self.index.follow_disk(self.now) {
+            self.awake_since = self.awake_since.max(self.now);
+            self.reconcile_again();
+            self.visit_keepers();
+        }
+    }
+
     // What is due
 
     pub(crate) fn run(&mut self) {
         let now = self.now;
-        let is_blocked = self.is_paused || !self.index.store.has_capacity();
+        self.follow_disk();
+        let is_blocked = self.is_paused || self.index.waits_for_disk();
         let has_stood_still = self.run_at.take().is_some_and(|at| now > at + ms(timers::MAX_TICK_DELAY));
         if is_blocked || has_stood_still {
             self.awake_since = self.awake_since.max(now);
@@ -438,7 +449,11 @@ impl Replica {
 
         if !is_blocked {
             self.schedule();
-            self.end_histories();
+            self.end_live_history();
+        }
+        // These answers say that the log has caught up.
+        if !is_blocked && !self.index.skips_log {
+            self.end_log_history();
             self.answer_syncs();
         }
         self.answer_confirms();

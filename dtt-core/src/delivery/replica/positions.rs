@@ -25,6 +25,8 @@ pub(super) struct Positions {
     reported: Ranges,
     /// The newest ranges that live subscribers have got.
     delivered: Ranges,
+    /// The numbers that were decided for live subscribers before the session went back for its log.
+    served: Ranges,
 }
 
 impl Positions {
@@ -73,6 +75,11 @@ impl Positions {
         if self.has_emitted { pinned.min(self.floor) } else { pinned }
     }
 
+    /// Whether live subscribers get this message when it has its turn.
+    pub(super) fn is_live(&self, number: u64) -> bool {
+        number >= self.next && number >= self.floor && !self.served.contains(number)
+    }
+
     pub(super) fn was_reported(&self, number: u64) -> bool {
         Some(number) < self.reported.end()
     }
@@ -107,6 +114,24 @@ impl Positions {
     pub(super) fn pass_forgotten(&mut self, end: u64) {
         self.next = self.next.max(end.min(self.floor));
         self.check();
+    }
+
+    /// Passes over the next numbers as far as only the log would take them.
+    pub(super) fn pass_to_live(&mut self) {
+        self.next = self.next.max(self.floor);
+        if let Some((_, end)) = self.served.iter().find(|(first, end)| (*first..*end).contains(&self.next)) {
+            self.next = end;
+        }
+        self.check();
+    }
+
+    /// Goes back to `first` for the log. Live subscribers get nothing a second time, including the messages that were delivered `early`.
+    pub(super) fn rewind(&mut self, first: u64, early: &Ranges) {
+        if self.has_emitted {
+            self.served = self.served.with(&Ranges::of(0, self.next)).with(early);
+        }
+        self.next = self.next.min(first);
+        self.reopen_claims();
     }
 
     /// Live subscribers should have got the numbers from `first` on, but later ones came first. Returns the earlier floor.
@@ -148,7 +173,7 @@ impl Positions {
     /// Records that live subscribers are told of a gap. Returns the parts of it that they were not told of before.
     pub(super) fn report(&mut self, first: u64, end: u64) -> Ranges {
         let decided_end = self.reported.end().unwrap_or(0).min(self.next);
-        let unreported = Ranges::of(first.max(decided_end), end).without(&self.reported);
+        let unreported = Ranges::of(first.max(decided_end), end).without(&self.reported).without(&self.served);
         if unreported.is_empty() {
             return unreported;
         }

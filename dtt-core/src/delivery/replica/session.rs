@@ -104,6 +104,8 @@ pub(super) struct Session {
     pub(super) is_owed_to_log: bool,
     /// The log's readers have a message or a report for each number before this one, even if the log forgets the session.
     pub(super) logged_end: u64,
+    /// The first number that the log did not get because its disk was full.
+    pub(super) unlogged_from: Option<u64>,
     /// Whether a peer has offered missing messages, and has then neither sent them nor withdrawn the offer.
     pub(super) has_broken_offer: bool,
     /// Messages to neighbors have numbers of their own.

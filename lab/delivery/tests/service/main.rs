@@ -15,6 +15,7 @@ mod durability;
 mod entropy;
 mod file_systems;
 mod fleet;
+mod full_disk;
 mod history_pacing;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
@@ -37,6 +38,7 @@ mod stalls;
 mod store;
 mod teams;
 mod traffic;
+mod trimmed;
 mod values;
 mod weak_links;
 mod world;

@@ -12,31 +12,37 @@ use crate::{
 
 #[test]
 fn sync_and_values_reach_a_restarted_server_that_cannot_dial_the_phones() {
-    simulate(async |mut world| {
-        let ann = Machine::new(&mut world).found().await;
-        let bob = Machine::new(&mut world).meet(&ann).await;
-        let machine = Machine::new(&mut world);
-        let server = machine.meet(&ann).await;
-        sleep(seconds(10.0)).await;
-        server.exit().await;
-        sleep(seconds(2.0)).await;
+    simulate_seeds(1..5, async |mut world| {
+        for calls_in_outage in 0..3 {
+            let ann = Machine::new(&mut world).found().await;
+            let bob = Machine::new(&mut world).meet(&ann).await;
+            let machine = Machine::new(&mut world);
+            let server = machine.meet(&ann).await;
+            sleep(seconds(10.0)).await;
+            server.exit().await;
+            sleep(seconds(2.0)).await;
+            for _ in 0..calls_in_outage {
+                assert_within(millis(async { assert!(sync(&bob).await) }).await, 0..15_000);
+                sleep(seconds(12.0)).await;
+            }
 
-        for phone in [&ann, &bob] {
-            phone.peer.process.set_nat(Some(Nat::Symmetric));
+            for phone in [&ann, &bob] {
+                phone.peer.process.set_nat(Some(Nat::Symmetric));
+            }
+            let server = machine.start().await.join_with(&ann.ticket(), with_log()).await;
+            server.publish(numbered(0..1, 10)).await;
+            set(&server, "plan", "new").await.unwrap();
+
+            let (is_complete, table) = tokio::join!(sync(&bob), values(&bob));
+            assert!(is_complete);
+            assert_eq!(table.unwrap(), "plan=new");
+            assert_eq!(bob.topic.stats().received, 1, "{calls_in_outage}");
         }
-        let server = machine.start().await.join_with(&ann.ticket(), with_log()).await;
-        server.publish(numbered(0..1, 10)).await;
-        set(&server, "plan", "new").await.unwrap();
-
-        let (is_complete, table) = tokio::join!(sync(&bob), values(&bob));
-        assert!(is_complete);
-        assert_eq!(table.unwrap(), "plan=new");
-        assert_eq!(bob.topic.stats().received, 1);
     });
 }
 
 #[test]
-fn a_full_or_paused_teammate_blocks_only_a_sync_with_unconfirmed_messages() {
+fn a_full_or_paused_teammate_blocks_a_sync_only_while_no_keeper_works() {
     simulate(async |mut world| {
         for (is_paused, restarts) in [(false, false), (true, false), (false, true), (true, true)] {
             let (anns, cats) = (Machine::new(&mut world), Machine::new(&mut world));
@@ -48,6 +54,7 @@ fn a_full_or_paused_teammate_blocks_only_a_sync_with_unconfirmed_messages() {
             // Another full disk could still store the messages in pages that the log has freed.
             lock(&cats.disk).is_copy_on_write = true;
             lock(&cats.disk).is_full = !is_paused;
+            sleep(seconds(1.0)).await;
 
             ann.publish(numbered(0..2, 10_000)).await;
             assert!(sync(&ann).await);
@@ -57,10 +64,13 @@ fn a_full_or_paused_teammate_blocks_only_a_sync_with_unconfirmed_messages() {
                 ann = anns.meet(&cat).await;
             }
             sleep(seconds(2.0)).await;
-            assert_within(millis(async { assert!(sync(&ann).await) }).await, 0..15_000);
-
-            ann.publish(numbered(2..3, 10_000)).await;
+            assert_eq!(cats.durable(&ann.ticket()).await, [0; 0]);
             assert_eq!(sync_outcome(&ann).await, SyncOutcome::TimedOut);
+
+            set_suspended(&bob, false).await;
+            ann.publish(numbered(2..3, 10_000)).await;
+            assert_within(millis(async { assert!(sync(&ann).await) }).await, 0..15_000);
+            set_suspended(&bob, true).await;
 
             // Rule 2 applies again as soon as the teammate works.
             cat.set_paused(false).await;
@@ -110,6 +120,29 @@ fn an_absent_keeper_is_not_credited_with_the_receipt_of_a_replaced_disk() {
 }
 
 #[test]
+fn a_sleeping_teammate_is_not_credited_with_the_receipt_of_an_earlier_run() {
+    simulate(async |mut world| {
+        let (anns, phones) = (Machine::new(&mut world), Machine::new(&mut world));
+        let ann = anns.found().await;
+        let phone = phones.meet(&ann).await;
+        phone.publish(numbered(0..2, 10)).await;
+        assert!(sync(&phone).await);
+        phone.exit().await;
+        ann.exit().await;
+
+        *lock(&anns.disk) = Default::default();
+        let ann = anns.start().await.join_with(&ann.ticket(), with_log()).await;
+        let bob = Machine::new(&mut world).meet(&ann).await;
+        sleep(seconds(10.0)).await;
+        bob.exit().await;
+        ann.set_paused(true).await;
+
+        let phone = phones.meet(&ann).await;
+        assert_eq!(sync_outcome(&phone).await, SyncOutcome::TimedOut);
+    });
+}
+
+#[test]
 fn sync_waits_for_a_keeper_whose_disk_was_freed_just_before_the_call() {
     simulate(async |mut world| {
         // The keeper repeats its commit each second, and the call begins at each part of that second.
@@ -125,10 +158,9 @@ fn sync_waits_for_a_keeper_whose_disk_was_freed_just_before_the_call() {
             ann.publish(numbered(0..2, 10_000)).await;
             assert!(sync(&ann).await);
             set_suspended(&bob, true).await;
-            sleep(seconds(20.0)).await;
-            assert!(sync(&ann).await);
-            sleep(seconds(delay)).await;
+            sleep(seconds(20.0 + delay)).await;
 
+            lock(&cats.disk).is_slow = true;
             lock(&cats.disk).is_full = false;
             assert!(sync(&ann).await);
             assert_eq!(cats.durable(&ann.ticket()).await.len(), 2, "{delay}");
@@ -231,5 +263,27 @@ fn a_member_with_a_larger_max_message_size_keeps_its_neighbor() {
             assert_eq!(receives(&mut messages, number..number + 1).await.content.len(), size);
         }
         assert!(!std::iter::from_fn(|| events.try_next()).any(|event| matches!(event, Event::NeighborDown(_))));
+    });
+}
+
+#[test]
+fn without_a_keeper_a_job_does_not_ask_for_the_receipts_of_its_earlier_runs() {
+    simulate(async |mut world| {
+        let reader = world.peer().await.join(&Ticket::random()).await;
+        let machine = Machine::new(&mut world);
+        sleep(seconds(10.0)).await;
+
+        let mut costs = Vec::new();
+        for _ in 0..60 {
+            let before = world.cost().0;
+            let options = with_options("log.path=/log,delivery.publish_only=true");
+            let job = machine.start().await.meet_with(&reader, options).await;
+            assert_eq!(confirm(&job, post(&job, "reading").await, 0).await, Ok(()));
+            job.exit().await;
+            costs.push(world.cost().0 - before);
+        }
+        // A receipt takes about 150 bytes. The job still offers each earlier run, in case that the reader has got a log.
+        println!("{costs:?}");
+        assert!(costs[59] - costs[9] < 50 * 150, "{costs:?}");
     });
 }

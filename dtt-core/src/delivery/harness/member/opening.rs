@@ -150,7 +150,7 @@ impl Member {
     fn may_read(&self, task: &Task) -> bool {
         match task.kind {
             Kind::Watch(_) => self.replica.takes_haves(&task.id.peer),
-            Kind::Want { .. } => self.has_capacity(),
+            Kind::Want { .. } => true,
         }
     }
 

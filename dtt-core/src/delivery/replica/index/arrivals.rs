@@ -138,7 +138,7 @@ impl Index {
         }
         // While the node is joining, the floor may still fall below this number.
         let floor_may_fall = self.phase == Phase::Joining && !self.fills_log();
-        let is_wanted_by_log = || self.fills_log() && self.store.takes(id, number);
+        let is_wanted_by_log = || self.fills_log() && !self.skips_log && self.store.takes(id, number);
         number >= session.positions.next() || is_wanted_by_log() || floor_may_fall
     }
 

@@ -67,6 +67,9 @@ impl Index {
         if session.positions.proven() == 0 {
             return;
         }
+        if let Some(log) = self.store.log.as_ref().filter(|_| session.unlogged_from.is_some()) {
+            log.append_lag();
+        }
         self.window.since = self.window.since.max(until);
         if self.forgotten.is_none_or(|newest| newest.published_at <= published_at) {
             self.forgotten = Some(Forgotten { id, end: session.end(), published_at });

@@ -71,6 +71,7 @@ impl Index {
     fn advance_one(&mut self, now: Millis, id: SessionId) {
         probe::reached("index step");
         self.set_floor(&id);
+        self.leave_log_behind(&id);
         self.pass_forgotten(&id);
         if self.may_release(&id) {
             self.release(now, id);
@@ -116,6 +117,8 @@ impl Index {
             let next = session.positions.next();
             let Some((&number, (_, slot))) = session.waiting.range_mut(from..).next() else { return };
             let is_early = number > next;
+            // A message below the next number fills a gap that was given up. Only the log takes it.
+            let is_live = session.positions.is_live(number);
             let must_wait_for_order = is_early && self.config.in_order();
             if number >= end || must_wait_for_order {
                 return;
@@ -144,8 +147,6 @@ impl Index {
                 self.acknowledged.insert(id);
             }
 
-            // A message below the next number fills a gap that was given up. Only the log takes it.
-            let is_live = number >= next && number >= session.positions.floor();
             match slot {
                 Slot::Ready(message) => {
                     if number < next {
@@ -171,7 +172,7 @@ impl Index {
         let only_forwards = self.only_forwards();
         let Some(session) = self.sessions.get_mut(&id) else { return };
         message.replayed = number < session.replay_end(&self.window);
-        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards) {
+        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards && !self.skips_log) {
             let age = now - session.timeline.time_of(number).unwrap_or(now);
             log.append_message(Stored::new(&message.envelope, &message.content, message.replayed), age);
             self.appended.insert(id);
@@ -213,7 +214,7 @@ impl Index {
         let is_proven = end <= session.positions.proven();
         let is_owed_to_log =
             session.is_owed_to_log || session.has_broken_offer || session.positions.proven() > 0 || end > owed;
-        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards) {
+        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards && !self.skips_log) {
             if reason == Reason::TooLarge {
                 log.decline(&id, first);
             }

@@ -33,9 +33,8 @@ impl Replica {
         let mut unstored = unanswered.clone();
         unstored.retain(|(id, numbers)| !self.is_stored(id, numbers));
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
-        self.redial_suspected_keepers();
         let stamp = self.links.tick();
-        let catch_up = self.syncs_by_catch_up().then(|| CatchUp::of_call(stamp, Scope::Messages));
+        let catch_up = self.syncs_by_catch_up().then(|| self.catch_up_for_call(stamp, Scope::Messages));
         let session = self.index.own;
         let unacknowledged = self.index.store.logged(&session, |it| it.numbers.clone());
         let sync = SyncCall {
@@ -290,17 +289,9 @@ impl Replica {
         Some(stranded)
     }
 
-    /// Sends `HistoryEnd` to the live subscribers and to the readers of the log, when their catch-ups have ended.
-    pub(super) fn end_histories(&mut self) {
-        if self.index.phase == Phase::Joining {
-            return;
-        }
-        self.end_live_history();
-        self.end_log_history();
-    }
-
-    fn end_live_history(&mut self) {
-        let Some(mut history) = self.history.take() else { return };
+    /// Sends `HistoryEnd` to the live subscribers when their catch-up has ended.
+    pub(super) fn end_live_history(&mut self) {
+        let Some(mut history) = self.history.take_if(|_| self.index.phase > Phase::Joining) else { return };
         let has_heard_all = history.has_heard_all(&self.sources());
         let state = if has_heard_all { History::Fetching } else { History::Collecting };
         // The gaps that have waited for the sources are judged again.
@@ -321,8 +312,9 @@ impl Replica {
         }
     }
 
-    fn end_log_history(&mut self) {
-        let Some(mut history) = self.log_history.take() else { return };
+    /// The same for the readers of the log.
+    pub(super) fn end_log_history(&mut self) {
+        let Some(mut history) = self.log_history.take_if(|_| self.index.phase > Phase::Joining) else { return };
         let Some(log) = self.index.store.log.clone() else { return };
         if history.has_ended(&self.index, &self.sources()) {
             self.report_forgotten(&history);

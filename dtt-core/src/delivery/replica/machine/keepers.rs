@@ -11,7 +11,8 @@ use crate::{
     },
     delivery::{
         replica::{
-            io::{Action, TableKind},
+            catch_up::{CatchUp, Scope},
+            io::{Action, Stamp, TableKind},
             links::{Link, LinkState, Reason},
         },
         timers::{self, ms},
@@ -207,15 +208,23 @@ impl Replica {
         }
     }
 
-    /// A call waits only briefly for a suspected keeper, so the dial must not wait for the link's backoff.
-    pub(super) fn redial_suspected_keepers(&mut self) {
-        let suspected = self.directory.other_entries().filter(|entry| entry.is_suspected);
-        let keepers: Vec<PeerId> = suspected.map(|entry| entry.advertisement.keeper).collect();
-        for keeper in keepers {
+    /// Begins the catch-up of a `sync` or `values`. The call waits only briefly for a keeper that does not respond. That keeper may have
+    /// just restarted, so neither a backoff nor an earlier dial may delay the question.
+    pub(super) fn catch_up_for_call(&mut self, since: Stamp, scope: Scope) -> CatchUp {
+        let catch_up = CatchUp::of_call(since, scope);
+        if self.is_paused || !catch_up.needs_listed_keepers(&self.sources()) {
+            return catch_up;
+        }
+
+        let is_unconnected = |keeper: &PeerId| !self.links.get(keeper).is_some_and(Link::is_connected);
+        for keeper in self.directory.others().filter(is_unconnected).collect::<Vec<_>>() {
             if self.links.get(&keeper).is_some_and(Link::is_failing) {
                 self.restart(keeper);
             }
+            let task = self.new_task(keeper);
+            self.actions.push_back(Action::Dial(task));
         }
+        catch_up
     }
 
     /// Whether a former neighbor is a keeper that is dialed once more.

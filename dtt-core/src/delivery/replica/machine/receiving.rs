@@ -36,6 +36,7 @@ impl Replica {
 
         self.load();
         self.evict();
+        self.follow_disk();
         if verified.is_for_neighbors {
             return self.index.receive_direct(now, id, number, message.clone());
         }
@@ -49,11 +50,6 @@ impl Replica {
             }
         };
         let Some(published) = published else { return false };
-        if self.index.store.log.as_ref().is_some_and(|log| log.is_failing() && !log.has_capacity()) {
-            self.index.vacate(&id, number);
-            self.index.touch(id);
-            return false;
-        }
 
         let slot = match payload {
             None => Slot::Ready(message.clone().into()),

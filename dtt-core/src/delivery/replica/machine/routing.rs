@@ -99,8 +99,8 @@ impl Replica {
         let now = self.now;
         self.test_own_link();
 
-        // A node whose disk takes nothing fetches nothing, so nobody must wait for it.
-        let pending = if self.index.store.has_capacity() { self.awaited_sessions() } else { Vec::new() };
+        // A node that waits for its disk fetches nothing, so nobody must wait for that node.
+        let pending = if self.index.waits_for_disk() { Vec::new() } else { self.awaited_sessions() };
         let own = Fetcher { lacks_log: !self.is_keeper(), id: self.index.own.author };
         let choice = Choice { now, own, index: &self.index, links: &self.links, before: &self.routes };
         let routes = choice.routes(&pending);

@@ -52,12 +52,8 @@ impl Replica {
         let since = self.links.tick();
         let scope = Scope::Values(purpose);
         // A write only looks its key up, and must not be slow for as long as some keeper sleeps.
-        let catch_up = if purpose == Purpose::Write {
-            CatchUp::new(since, scope)
-        } else {
-            self.redial_suspected_keepers();
-            CatchUp::of_call(since, scope)
-        };
+        let catch_up =
+            if purpose == Purpose::Write { CatchUp::new(since, scope) } else { self.catch_up_for_call(since, scope) };
         self.value_calls.insert(call, catch_up);
         self.run_by(self.now);
         since

@@ -169,6 +169,7 @@ impl Node {
                 self.addresses.push((name_of(&keeper), address));
                 None
             }
+            Action::Dial(_) => None,
             Action::Burst(task) => Some(format!("burst {}", name_of(&task.peer))),
             Action::Flow(neighbor, flow) => {
                 self.flows.push((name_of(&neighbor), flow));
