@@ -34,6 +34,15 @@ async def show_values(topic: dtt.Topic) -> None:
         print("now:", printable(f"{value.key} {content}"), flush=True)
 
 
+async def move_cursor(topic: dtt.Topic, saved: Path) -> None:
+    """An earlier version of this program kept its cursor in a file."""
+    if saved.exists():
+        # The cursor is invalid if the log was replaced. The reader then begins at the start of the log.
+        with contextlib.suppress(dtt.InvalidArgumentError):
+            await topic.commit(int(saved.read_text()))
+        saved.unlink()
+
+
 async def show_readings(topic: dtt.Topic) -> None:
     async for event in topic:
         if isinstance(event, dtt.Received):
@@ -48,6 +57,7 @@ async def main(file: Path, key: str | None) -> None:
     async with dtt.Node(node_config(), dir=file.parent) as node:
         topic = await node.join(ticket, log=f"{file.stem}.log", options="log.reader=display")
         if key is None:
+            await move_cursor(topic, file.with_suffix(".cursor"))
             await asyncio.gather(show_values(topic), show_readings(topic))
         else:
             await sensor(topic, key)

@@ -322,6 +322,29 @@ def test_a_dashboard_gets_the_readings_from_while_it_was_off(
     assert readings in (expected[1:], expected), "Ctrl-C may have come before the commit of 20"
 
 
+@pytest.mark.parametrize(("is_log_replaced", "first_reading"), [(False, "new"), (True, "shown")])
+def test_a_dashboard_continues_after_the_cursor_file_of_its_earlier_version(
+    testnet: dtt.Testnet,
+    start: Callable[..., Program],
+    tmp_path: Path,
+    ticket: dtt.Ticket,
+    is_log_replaced: bool,
+    first_reading: str,
+) -> None:
+    file = folder(tmp_path, "display", ticket)
+    saved = file.with_suffix(".cursor")
+    with blocking.Node(testnet.node_config()) as node, node.join(ticket, log=file.with_suffix(".log")) as topic:
+        topic.broadcast("shown")
+        cursor = topic.cursor_before(0)
+        topic.broadcast("new")
+    cursor_of_another_log = cursor // 2
+    saved.write_text(str(cursor_of_another_log if is_log_replaced else cursor))
+
+    display = start("dashboard.py", "display", file)
+    assert display.until("reading: ") == f"reading: {first_reading}"
+    assert not saved.exists()
+
+
 def test_a_report_succeeds_only_if_a_keeper_has_it(
     testnet: dtt.Testnet, start: Callable[..., Program], tmp_path: Path, ticket: dtt.Ticket
 ) -> None:
