@@ -126,8 +126,9 @@ async def show_changes(shared: SharedList, changed: asyncio.Event) -> None:
 
 async def main(ticket: Path, name: str) -> None:
     shared, changed = SharedList(), asyncio.Event()
-    async with dtt.Node(node_config(), state_dir=ticket.with_suffix(".state")) as node:
-        log, keep = ticket.with_suffix(".log"), timedelta(days=36_500)
+    # The node's folder has its key. With a new key for each run, others could get the runs' items out of order.
+    async with dtt.Node(node_config(), dir=ticket.with_suffix(".node"), state_dir=ticket.with_suffix(".state")) as node:
+        log, keep = ticket.absolute().with_suffix(".log"), timedelta(days=36_500)
         async with node.join(dtt.Ticket(ticket.read_text()), log=log, keep=keep) as topic:
             typing = asyncio.create_task(type_in(topic, shared, name))
             showing = asyncio.create_task(show_changes(shared, changed))

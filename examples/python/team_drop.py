@@ -222,11 +222,13 @@ async def type_in(topic: dtt.Topic, chat: Chat) -> None:
 async def main(ticket: Path, name: str) -> None:
     shelf = Shelf(ticket.with_suffix(".files"))
     chat = Chat(name, shelf)
-    async with dtt.Node(node_config(), state_dir=ticket.with_suffix(".state")) as node:
-        access, log = dtt.Ticket(ticket.read_text()), ticket.with_suffix(".log")
+    # The node's folder has its key. With a new key for each run, others could get the runs' lines out of order.
+    async with dtt.Node(node_config(), dir=ticket.with_suffix(".node"), state_dir=ticket.with_suffix(".state")) as node:
+        access, log = dtt.Ticket(ticket.read_text()), ticket.absolute().with_suffix(".log")
         async with node.join(access, log=log, nick=name, on_request=shelf.answer) as topic:
             typing, watching = asyncio.create_task(type_in(topic, chat)), asyncio.create_task(topic.members())
             last = topic.cursor_before(LAST)
+            # Each start reads the whole log, which has the list of files. So there is no position to commit.
             async for event in topic.events(after=None):
                 chat.show(event, is_old=isinstance(event, dtt.Received) and (event.cursor or 0) <= last)
             await asyncio.gather(typing, watching)

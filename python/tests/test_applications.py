@@ -265,6 +265,22 @@ def test_a_file_comes_whoever_is_killed_and_the_chat_goes_on(
     assert bob.end(ctrl_c) == 0
 
 
+@pytest.mark.parametrize("name", ["shared_list.py", "team_drop.py"])
+def test_the_runs_of_a_member_are_one_author(
+    testnet: dtt.Testnet, start: Callable[..., Program], tmp_path: Path, ticket: dtt.Ticket, name: str
+) -> None:
+    """Only the messages of one author keep their order."""
+    file = folder(tmp_path, "ada", ticket)
+    for line in ("first", "second"):
+        ada = start(name, os.path.relpath(file), "Ada")
+        ada.type(line)
+        assert ada.end(end_of_input) == 0
+
+    with blocking.Node(testnet.node_config()) as node, node.join(ticket, log=file.with_suffix(".log")) as topic:
+        first, second = (event for event in topic.stored_after() if isinstance(event, dtt.Received))
+    assert first.author == second.author
+
+
 def wait_for_part(ticket: Path) -> list[Path]:
     """Waits until the first bytes of a file are there."""
 
