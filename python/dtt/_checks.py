@@ -135,6 +135,7 @@ class Options:
             else:
                 key = self._prefix + one.name
                 _refuse_surrogates(key, value)
+                _refuse_default_as_reader(key, value)
                 self._set(one.name, _dtt.check_option(key, value))
 
     def _set(self, name: str, value: object) -> None:
@@ -201,6 +202,12 @@ def _refuse_surrogates(key: str, value: object) -> None:
     elif isinstance(value, (list, tuple)):
         for entry in cast("Sequence[object]", value):
             _refuse_surrogates(key, entry)
+
+
+def _refuse_default_as_reader(key: str, value: object) -> None:
+    """The engine gets each option as text, where this word means that the topic has no reader."""
+    if key == "log.reader" and value == "default":
+        raise InvalidArgumentError(f'{key}: "default" is given, a name other than the word default is needed')
 
 
 def _path(key: str) -> list[str]:

@@ -185,6 +185,17 @@ def test_commit_checks_its_argument(testnet: dtt.Testnet, tmp_path: Path) -> Non
             node.join("old", secret="secret", options=f"{READER},protocol=v1")
 
 
+@pytest.mark.parametrize("name", ["default", "Default"])
+def test_a_reader_cannot_be_named_default(name: str) -> None:
+    with pytest.raises(dtt.InvalidArgumentError, match=rf'log\.reader: "{name}" is given, .* the word default'):
+        dtt.LogConfig(path="messages", reader=name)
+
+
+def test_the_word_default_in_a_text_of_options_removes_the_reader() -> None:
+    with_reader = dtt.NodeConfig().with_options(READER)
+    assert with_reader.with_options("log.reader=default").topics.log.reader is None
+
+
 def test_a_killed_consumer_loses_nothing_and_repeats_nothing_committed(testnet: dtt.Testnet, tmp_path: Path) -> None:
     chance, kills = random.Random(1), int(os.environ.get("DTT_CYCLES", "6"))
     with blocking.Node(testnet.node_config(), dir=tmp_path / "sensor") as node:
