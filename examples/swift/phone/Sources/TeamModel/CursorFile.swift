@@ -1,6 +1,7 @@
 import Foundation
 
 /// A place in the log that outlives the process. A missing or damaged file only repeats a notification or a confirmation.
+/// Unlike a position that `commit` saves, it can be read back, and saved while the node is suspended.
 struct CursorFile {
     let file: URL
 
