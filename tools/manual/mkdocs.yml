@@ -97,6 +97,13 @@ nav:
       - spec/access.md
       - spec/files.md
       - spec/mqtt.md
+      - spec/results.md
+      - spec/damage.md
+      - spec/threats.md
+      - spec/commands.md
+      - spec/keeper.md
+      - spec/option-text.md
+      - spec/bindings.md
       - spec/wire-v1.md
       - spec/old-formats.md
       - spec/glossary.md
