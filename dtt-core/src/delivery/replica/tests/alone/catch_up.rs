@@ -95,16 +95,14 @@ fn a_listed_keeper_is_waited_for_until_it_has_answered_or_failed() {
 }
 
 #[test]
-fn a_keeper_that_another_member_suspects_gets_one_second_once_unless_another_keeper_answers() {
-    for (other, expected) in
-        [(PLAIN, "1000 call 2 true, 1500 call 4 true"), (KEEPER, "0 call 2 true, 1500 call 4 true")]
-    {
+fn each_call_gives_a_suspected_keeper_one_second_although_another_keeper_answers() {
+    for other in [PLAIN, KEEPER] {
         let mut node = member();
         let suspicion = vec![(peer(5), node.unix_ms() + 5)];
         node.meet_current(2, other, ESTABLISHED).list([5]).send(1, Update::Keepers(Vec::new(), suspicion, Vec::new()));
 
-        node.sync().done(1).done(2).until(1500).sync_as(4).done(1).done(2);
-        assert_eq!(node.trace_of(&["call"]), expected);
+        node.sync().done(1).done(2).until(1500).end_watch(5).sync_as(4).done(1).done(2).until(3000);
+        assert_eq!(node.trace_of(&["call"]), "1000 call 2 true, 2500 call 4 true");
     }
 }
 
@@ -122,14 +120,14 @@ fn a_failure_from_before_the_call_excuses_no_neighbor_and_neither_does_the_end_o
 }
 
 #[test]
-fn the_loss_of_the_only_keeper_fails_the_calls_that_had_begun_and_holds_up_no_later_one() {
+fn the_loss_of_the_only_keeper_fails_the_calls_that_had_begun_and_holds_up_a_later_one_for_a_second() {
     let mut node = member();
     let stamp = node.list([5]).meet_current(5, KEEPER, ESTABLISHED).catch_up_values(Purpose::Read);
     node.sync().done(1).values_done(1, stamp).until(400).lose(5, Departure::Dead);
-    assert_eq!(node.trace_of(&["call"]), "400 call 2 false");
-    assert_eq!(node.until(500).sync_as(4).done(1).trace_of(&["call"]), "500 call 4 true");
-    node.until(900).hello(5, KEEPER).done(5).values_done(5, stamp);
-    assert_eq!(node.trace_of(&["call"]), "900 call 3 true");
+    assert_eq!(node.until(1400).trace_of(&["call"]), "1000 call 2 false");
+    assert_eq!(node.until(1500).sync_as(4).done(1).until(2800).trace_of(&["call"]), "2500 call 4 true");
+    node.until(2900).hello(5, KEEPER).done(5).values_done(5, stamp);
+    assert_eq!(node.trace_of(&["call"]), "2900 call 3 true");
 }
 
 #[test]

@@ -455,9 +455,13 @@ fn a_log_whose_disk_fails_takes_nothing_beyond_its_capacity_and_fetches_the_rest
     log.set_failing(true);
     node.have(1, Have { author_has_log: Some(false), ..offer(id, 9, 0) });
     let taken = (0..9).filter(|number| node.receive(&node.verified(id, *number), Arrival::Gossip)).count();
-    node.until(9500).trace();
+    node.until(9500);
+    assert_eq!((taken, node.trace_of(&["want"]).as_str()), (9, ""));
+    assert_eq!(node.replica.store().holes(&id, 9), crate::base::ranges::Ranges::of(8, 9));
+
     log.set_failing(false);
-    assert_eq!((taken, node.until(20_000).trace().as_str()), (8, "9600 want 1: 8..9"));
+    node.input(|replica| replica.log_changed());
+    assert_eq!(node.reconcile(1, KEEPER).until(10_000).trace_of(&["want"]), "9500 want 1: 8..9");
 }
 
 #[test]
