@@ -2,29 +2,24 @@
 
 use std::fmt;
 
-use chacha20poly1305::{
-    KeyInit, XChaCha20Poly1305, XNonce,
-    aead::{Aead, Payload},
-};
+use dtt_seal::{Cipher, Nonce, Tag};
 use rand::Rng;
 use zeroize::Zeroizing;
 
 use super::expand::{expand, expand_short};
 use crate::base::random;
 
-const NONCE: usize = 24;
-
 /// The name of a topic's log, the names of its sessions, and the key of its messages. All of them follow from the topic's secret, so
 /// the file tells nobody else which topic it belongs to, nor who speaks in it.
 pub(crate) struct LogKey {
     name: [u8; 16],
     names: Zeroizing<[u8; 32]>,
-    cipher: XChaCha20Poly1305,
+    cipher: Cipher,
 }
 
 impl LogKey {
     pub(super) fn new(seed: &[u8; 32]) -> Self {
-        let cipher = XChaCha20Poly1305::new((&*expand(seed, "seal")).into());
+        let cipher = Cipher::new(&expand(seed, "seal"));
         Self { name: expand_short(seed, b"name"), names: expand(seed, "sessions"), cipher }
     }
 
@@ -41,18 +36,23 @@ impl LogKey {
 
     /// Seals what stands at a place: nonce ‖ ciphertext ‖ tag, 40 bytes more.
     pub(crate) fn seal(&self, place: &[u8], content: &[u8]) -> Vec<u8> {
-        let mut nonce = [0; NONCE];
+        let mut nonce = Nonce::default();
         random::rng().fill_bytes(&mut nonce);
-        let payload = Payload { msg: content, aad: place };
-        let sealed =
-            self.cipher.encrypt(&XNonce::from(nonce), payload).expect("a message is far below the limit of the cipher");
-        [&nonce[..], &sealed].concat()
+
+        let mut sealed = Vec::with_capacity(size_of::<Nonce>() + content.len() + size_of::<Tag>());
+        sealed.extend_from_slice(&nonce);
+        sealed.extend_from_slice(content);
+        let tag = self.cipher.seal(&nonce, place, &mut sealed[size_of::<Nonce>()..]);
+        sealed.extend_from_slice(&tag.expect("a message is far below the limit of the cipher"));
+        sealed
     }
 
     /// `None` if this is damaged, or stood at another place.
     pub(crate) fn open(&self, place: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
-        let (nonce, sealed) = sealed.split_first_chunk::<NONCE>()?;
-        self.cipher.decrypt(&XNonce::from(*nonce), Payload { msg: sealed, aad: place }).ok()
+        let (nonce, rest) = sealed.split_first_chunk()?;
+        let (ciphertext, tag) = rest.split_last_chunk()?;
+        let mut content = ciphertext.to_vec();
+        self.cipher.open(nonce, place, &mut content, tag).then_some(content)
     }
 }
 
