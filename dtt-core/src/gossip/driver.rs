@@ -72,7 +72,7 @@ use crate::{
 /// Rounds per poll before the task yields, and messages and broadcasts per round.
 const ROUNDS_PER_POLL: usize = 8;
 const MESSAGES_PER_ROUND: usize = 16;
-const BROADCASTS_PER_ROUND: usize = 8;
+const BROADCASTS_PER_ROUND: usize = 64;
 /// Peers whose addresses HyParView may hold.
 const MAX_KNOWN_PEERS: usize = 256;
 

@@ -20,7 +20,8 @@ use crate::base::{
 pub(crate) type Frames = FramedRead<RecvStream, LengthDelimitedCodec>;
 
 /// First size of a stream's read buffer, in bytes. It grows for longer frames. There is one buffer for each topic and neighbor.
-const READ_BUFFER_BYTES: usize = 1024;
+pub(crate) const READ_BUFFER_BYTES: usize = 1024;
+
 /// Frames of at most `max_message_size` bytes. A longer one is an error.
 pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
     let codec = LengthDelimitedCodec::builder().max_frame_length(max_message_size).new_codec();

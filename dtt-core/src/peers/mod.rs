@@ -35,7 +35,7 @@ pub(crate) use self::{
     },
     dial_backoff::DialPriority,
     established::Established,
-    framing::{Frames, StreamError, framed, frames, poll_frame},
+    framing::{Frames, READ_BUFFER_BYTES, StreamError, framed, frames, poll_frame},
     manager::{PROTOCOL_ERROR, Peers, UnixSeconds, peer_span},
     migration::{close_stranded, close_unmoved},
     nat_traversal::{hole_punching::HolePuncher, reservation, tunneling},

@@ -242,6 +242,14 @@ impl Envelope {
         Some((id, head.number))
     }
 
+    /// How many signatures a receiver has to verify for these envelopes, if they are honest. Neighbors in a batch may share one.
+    #[cfg(feature = "net")]
+    pub(crate) fn claimed_signatures(envelopes: &[Bytes]) -> usize {
+        let is_signed = |envelope: &Bytes| envelope.get(1).is_some_and(|flags| flags & UNSIGNED == 0);
+        let runs = envelopes.chunk_by(|one, other| one.last_chunk::<SIGNATURE>() == other.last_chunk());
+        runs.filter(|run| is_signed(&run[0])).count()
+    }
+
     /// Whether these bytes begin like an envelope whose payload is elsewhere.
     pub(crate) fn claims_detached(bytes: &[u8]) -> bool {
         matches!(bytes, [MAGIC, flags, ..] if flags & DETACHED != 0)
