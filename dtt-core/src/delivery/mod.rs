@@ -25,6 +25,7 @@ mod gate;
 pub mod harness;
 #[cfg(feature = "net")]
 mod history;
+mod joint_calls;
 #[cfg(feature = "net")]
 mod payloads;
 #[cfg(feature = "net")]
@@ -50,6 +51,7 @@ pub(crate) use self::{
     driver::DeliveryDriver,
     gate::{Authors, Gate, Standing},
     history::load_history,
+    joint_calls::Accepted,
     payloads::inline,
     publisher::Publisher,
     replica::{Purpose, SearchEvent},

@@ -1,12 +1,15 @@
 //! Numbers, signs, stores and sends the messages of this node.
 
 use std::{
+    iter::zip,
+    pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
+use futures_util::future::poll_immediate;
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 
@@ -14,13 +17,21 @@ use super::{
     batching::Batcher,
     client::{Client, Fallback},
     gate::Gate,
+    joint_calls::{Accepted, Gathered, JointCall, JointCalls},
     replica::Replica,
     service::Delivery,
     session::least_session,
     timers,
 };
 use crate::{
-    base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned, time::timeout},
+    base::{
+        clock::unix_ms,
+        error::{Error, Result},
+        ids::SessionId,
+        probe,
+        sync::Unpoisoned,
+        time::timeout,
+    },
     config::TopicConfig,
     gossip::{MAX_PUSH, Membership, OnSent, Permit, Sender, frame::max_content},
     store::{Log, Stored},
@@ -37,6 +48,10 @@ pub(crate) struct Publisher {
     topic: TopicId,
     key: SigningKey,
     own: SessionId,
+    /// The option `delivery.batch_signatures`, unless the messages are unsigned.
+    shares_signatures: bool,
+    /// Locked after `author`.
+    joint_calls: Arc<JointCalls>,
     /// How long the first message may wait for a neighbor's index. Only a key that outlasts its process can repeat a session.
     session_check: Option<Duration>,
     /// The most bytes of content that fit into an envelope.
@@ -71,6 +86,8 @@ impl Publisher {
             topic,
             key,
             own,
+            shares_signatures: signed && config.delivery().batch_signatures(),
+            joint_calls: Arc::default(),
             session_check: None,
             author: author.into(),
             max_inline: max_content(max_message_size).saturating_sub(overhead),
@@ -87,14 +104,14 @@ impl Publisher {
         self.max_inline.max(self.delivery.payloads.max())
     }
 
-    /// Hands a message to the gossip layer when that and the log have capacity. Returns its session and number.
+    /// Hands a message to the gossip layer when that and the log have capacity.
     pub(crate) async fn publish(
         &self,
         sender: &Sender,
         content: Bytes,
         scope: Scope,
         on_sent: OnSent,
-    ) -> Result<(u64, u64)> {
+    ) -> Result<Accepted> {
         let Delivery { payloads, log, .. } = &*self.delivery;
         if matches!(scope, Scope::Swarm) {
             if let Some(limit) = self.session_check.filter(|_| self.delivery.replica().awaits_first_index()) {
@@ -110,14 +127,21 @@ impl Publisher {
         if let Some(log) = log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
             log.wait_for_capacity().await?;
         }
-        // A caller that gives up while it waits has used no number.
-        let permit = sender.reserve(scope).await?;
         let has_room_for_proof =
             matches!(scope, Scope::Swarm) && content.len() + Envelope::MAX_PROOF <= self.max_inline;
+        let shares_signature = self.shares_signatures && has_room_for_proof;
+
+        // A caller that gives up while it waits has used no number.
+        let permit = self.reserve(sender, scope, shares_signature.then_some(content.len())).await?;
         if let Some(batcher) = self.delivery.batcher.as_ref().filter(|_| has_room_for_proof) {
-            return Ok(self.defer(batcher, content, permit, on_sent));
+            let (session, number) = self.defer(batcher, content, permit, on_sent);
+            return Ok(Accepted::Published(session, number));
         }
-        let (envelope, id) =
+        if shares_signature {
+            return Ok(Accepted::Gathered(self.joint_calls.add(content, permit, on_sent)));
+        }
+
+        let (envelope, (session, number)) =
             self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
                 Some(payload) => {
                     let delivery = self.delivery.clone();
@@ -130,7 +154,18 @@ impl Publisher {
                 None => permit.send(message),
             })?;
         on_sent(envelope);
-        Ok(id)
+        Ok(Accepted::Published(session, number))
+    }
+
+    /// Waits for room in gossip's queue. `shared` is the length of a message that shares its signature.
+    async fn reserve(&self, sender: &Sender, scope: Scope, shared: Option<usize>) -> Result<Permit> {
+        let mut reserving = pin!(sender.reserve(scope, shared));
+        if let Some(permit) = poll_immediate(&mut reserving).await {
+            return permit;
+        }
+        // The gathered calls may hold all the room, and a Rust program need not poll those while it awaits this one.
+        self.end_joint_calls();
+        reserving.await
     }
 
     /// Builds the next envelope and sends it under the lock, so that messages leave in sequence. Returns it with its sequence number.
@@ -145,6 +180,7 @@ impl Publisher {
         let neighbors_only = matches!(scope, Scope::Neighbors);
         let mut author = self.author.lock().unpoisoned();
         self.delivery.sign_drafts();
+        self.publish_gathered(&mut author);
         self.renew_session(&mut author);
 
         let session = author.session();
@@ -165,8 +201,63 @@ impl Publisher {
         Ok((message, (session, number)))
     }
 
+    /// Publishes a gathered message together with those of the other calls that are pending. Returns its session and number.
+    pub(crate) async fn finish(&self, mut gathered: Gathered) -> Result<(u64, u64)> {
+        tokio::task::yield_now().await;
+
+        if let Some(outcome) = gathered.outcome() {
+            return outcome;
+        }
+        // Another call may be publishing the message just now. It holds the lock until it has answered.
+        let mut author = self.author.lock().unpoisoned();
+        if let Some(outcome) = gathered.outcome() {
+            return outcome;
+        }
+        self.publish_gathered(&mut author);
+        gathered.outcome().unwrap_or(Err(Error::Closed("the topic")))
+    }
+
+    /// Publishes the messages that have gathered, without waiting for their calls to go on.
+    pub(crate) fn end_joint_calls(&self) {
+        self.publish_gathered(&mut self.author.lock().unpoisoned());
+    }
+
+    /// Signs and journals the messages that have gathered, hands them to gossip, and answers their calls.
+    fn publish_gathered(&self, author: &mut Author) {
+        let calls = self.joint_calls.take_all();
+        let Some(log) = self.delivery.log.as_ref().filter(|_| !calls.is_empty()) else { return };
+        self.renew_session(author);
+
+        let sent_ms = unix_ms();
+        let drafts: Vec<_> = calls.iter().map(|call| (author.draft(sent_ms), call.content.clone())).collect();
+        let envelopes = Envelope::sign_all(&self.topic, &self.key, &drafts);
+        let stored: Vec<_> = zip(&envelopes, &calls).map(|(it, call)| Stored::new(it, &call.content, false)).collect();
+        if let Err(error) = log.publish_all(&stored) {
+            for call in calls {
+                author.take_back();
+                // The caller may have stopped waiting.
+                let _ = call.caller.send(Err(error.clone()));
+            }
+            return;
+        }
+
+        self.delivery.gate.counters.sent.add(calls.len() as u64);
+        let id = SessionId { session: author.session(), ..self.own };
+        self.delivery.update(|replica| {
+            for ((head, _), message) in zip(&drafts, stored) {
+                replica.publish(id, head.number, message);
+            }
+        });
+        for (call, (envelope, (head, _))) in zip(calls, zip(envelopes, drafts)) {
+            let JointCall { permit, on_sent, caller, .. } = call;
+            permit.send(envelope.clone());
+            on_sent(envelope);
+            let _ = caller.send(Ok((head.session, head.number)));
+        }
+    }
+
     /// Numbers a message that is signed when its turn comes.
-    fn defer(&self, batcher: &Batcher, content: Bytes, permit: Permit<'_>, on_sent: OnSent) -> (u64, u64) {
+    fn defer(&self, batcher: &Batcher, content: Bytes, permit: Permit, on_sent: OnSent) -> (u64, u64) {
         let mut author = self.author.lock().unpoisoned();
         self.renew_session(&mut author);
         let head = author.draft(unix_ms());

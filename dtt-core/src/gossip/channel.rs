@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures_util::Stream;
 use iroh::{EndpointAddr, EndpointId};
 use iroh_gossip::{api::Event, proto::Scope};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use super::flow::Flow;
 use super::{frame::Incoming, hyparview::Role, neighborhood::Neighborhood, validation::Validator};
@@ -27,8 +27,11 @@ use crate::{
     wire::v2::Epoch,
 };
 
-/// Broadcasts that wait for the topic's task.
-const BROADCAST_CAPACITY: usize = 32;
+/// The queue of broadcasts that wait for the topic's task has this many places. It holds 32 ordinary broadcasts.
+const QUEUE_PLACES: usize = 32 * PLACES_OF_BROADCAST as usize;
+const PLACES_OF_BROADCAST: u32 = 8;
+/// A message that shares its signature takes a place for each such part. So more small messages share one, and no more bytes wait.
+const PLACE_BYTES: usize = 512;
 
 /// A message to publish.
 pub(crate) struct Broadcast {
@@ -36,6 +39,7 @@ pub(crate) struct Broadcast {
     pub(crate) scope: Scope,
     /// Set if a payload follows the envelope.
     pub(super) on_push: Option<OnPush>,
+    pub(super) _places: OwnedSemaphorePermit,
 }
 
 pub(super) enum Content {
@@ -74,7 +78,7 @@ pub(crate) enum Instruction {
 /// The driver's ends of the channels.
 pub(crate) struct Inbox {
     pub(super) controls: mpsc::UnboundedReceiver<Instruction>,
-    pub(super) broadcasts: mpsc::Receiver<Broadcast>,
+    pub(super) broadcasts: mpsc::UnboundedReceiver<Broadcast>,
     /// The epoch of a v2 topic that has had a neighbor, and since when it is the current one.
     pub(super) epoch: watch::Sender<Option<(Epoch, Instant)>>,
     pub(super) neighborhood: watch::Sender<Neighborhood>,
@@ -84,7 +88,8 @@ pub(crate) struct Inbox {
 #[derive(Debug, Clone)]
 pub(crate) struct Sender {
     control: mpsc::UnboundedSender<Instruction>,
-    broadcasts: mpsc::Sender<Broadcast>,
+    broadcasts: mpsc::UnboundedSender<Broadcast>,
+    places: Arc<Semaphore>,
     pub(super) epoch: watch::Receiver<Option<(Epoch, Instant)>>,
     pub(crate) neighborhood: watch::Receiver<Neighborhood>,
 }
@@ -92,24 +97,36 @@ pub(crate) struct Sender {
 impl Sender {
     pub(crate) fn new() -> (Self, Inbox) {
         let (control, controls) = mpsc::unbounded_channel();
-        let (sender, broadcasts) = mpsc::channel(BROADCAST_CAPACITY);
+        let (sender, broadcasts) = mpsc::unbounded_channel();
+        let places = Arc::new(Semaphore::new(QUEUE_PLACES));
         let epoch = watch::Sender::new(None);
         let neighborhood = watch::Sender::default();
-        let this =
-            Self { control, broadcasts: sender, epoch: epoch.subscribe(), neighborhood: neighborhood.subscribe() };
+        let this = Self {
+            control,
+            broadcasts: sender,
+            places,
+            epoch: epoch.subscribe(),
+            neighborhood: neighborhood.subscribe(),
+        };
         (this, Inbox { controls, broadcasts, epoch, neighborhood })
     }
 
     /// Queues a broadcast. It waits while a slow neighbor applies backpressure.
     pub(crate) async fn broadcast(&self, content: Bytes, scope: Scope) -> Result<()> {
-        self.reserve(scope).await?.send(content);
+        self.reserve(scope, None).await?.send(content);
         Ok(())
     }
 
     /// Reserves capacity for a broadcast, so that the message can be numbered when it is sure to be sent.
-    pub(crate) async fn reserve(&self, scope: Scope) -> Result<Permit<'_>> {
-        let permit = self.broadcasts.reserve().await.map_err(|_| Error::Closed("the topic"))?;
-        Ok(Permit { permit, scope })
+    /// `shared` is the length of a message that shares its signature.
+    pub(crate) async fn reserve(&self, scope: Scope, shared: Option<usize>) -> Result<Permit> {
+        let parts = shared.and_then(|length| u32::try_from(length.div_ceil(PLACE_BYTES)).ok());
+        let count = parts.map_or(PLACES_OF_BROADCAST, |parts| parts.clamp(1, PLACES_OF_BROADCAST));
+
+        // A driver that ends drops its queue, which frees the places.
+        let places = self.places.clone().acquire_many_owned(count).await.ok();
+        let places = places.filter(|_| !self.broadcasts.is_closed()).ok_or(Error::Closed("the topic"))?;
+        Ok(Permit { queue: self.broadcasts.clone(), places, scope })
     }
 
     /// Asks peers to be neighbors.
@@ -153,24 +170,30 @@ impl Sender {
 }
 
 /// Capacity for a broadcast.
-pub(crate) struct Permit<'a> {
-    permit: mpsc::Permit<'a, Broadcast>,
+pub(crate) struct Permit {
+    queue: mpsc::UnboundedSender<Broadcast>,
+    places: OwnedSemaphorePermit,
     scope: Scope,
 }
 
-impl Permit<'_> {
+impl Permit {
     pub(crate) fn send(self, content: Bytes) {
-        self.permit.send(Broadcast { content: Content::Ready(content), scope: self.scope, on_push: None });
+        self.enqueue(Content::Ready(content), None);
     }
 
     pub(crate) fn defer(self, make: Deferred) {
-        self.permit.send(Broadcast { content: Content::Deferred(make), scope: self.scope, on_push: None });
+        self.enqueue(Content::Deferred(make), None);
     }
 
     /// Sends a detached envelope, with its payload to the neighbors that take it.
     pub(crate) fn push(self, envelope: &[u8], payload: &[u8], on_push: OnPush) {
         let content = [envelope, payload].concat().into();
-        self.permit.send(Broadcast { content: Content::Ready(content), scope: self.scope, on_push: Some(on_push) });
+        self.enqueue(Content::Ready(content), Some(on_push));
+    }
+
+    fn enqueue(self, content: Content, on_push: Option<OnPush>) {
+        // The driver may have ended since the reservation.
+        let _ = self.queue.send(Broadcast { content, scope: self.scope, on_push, _places: self.places });
     }
 }
 

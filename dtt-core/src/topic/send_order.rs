@@ -9,7 +9,7 @@
 use std::{
     collections::BTreeMap,
     future::poll_fn,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{Arc, Mutex, MutexGuard},
     task::{Poll, Waker},
     time::Duration,
@@ -27,6 +27,17 @@ use crate::base::{
     task,
     time::{Instant, timeout},
 };
+
+tokio::task_local! {
+    /// The place of the ordered call that is being polled.
+    static PLACE: Arc<Place>;
+}
+
+/// The message of the call that is being polled has its place in the order, so the next call may begin.
+pub(super) fn end_turn() {
+    // A call that is not ordered has no turn.
+    let _ = PLACE.try_with(|place| place.leave());
+}
 
 #[derive(Debug, Default)]
 pub(super) struct SendOrder {
@@ -89,15 +100,16 @@ impl CallQueue {
         self: &Arc<Self>,
         send: F,
     ) -> impl Future<Output = F::Output> + use<T, F> {
-        let place = self.take_place();
+        let place = Arc::new(self.take_place());
         let began = Instant::now();
 
         async move {
             place.turn().await;
 
+            let send = PLACE.scope(place.clone(), send);
             let stall = place.queue.lock().stall;
             let result = match stall {
-                Some(stall) if stall.at > began => stall.limit_since(began, send).await,
+                Some(stall) if stall.at > began => stall.limit_since(began, &place, send).await,
                 _ => send.await,
             };
 
@@ -181,14 +193,16 @@ impl Place {
             Poll::Pending
         })
     }
-}
 
-impl Drop for Place {
-    fn drop(&mut self) {
+    fn has_left(&self) -> bool {
+        !self.queue.lock().calls.contains_key(&self.number)
+    }
+
+    fn leave(&self) {
         let mut state = self.queue.lock();
-        state.calls.remove(&self.number);
+        let had_left = state.calls.remove(&self.number).is_none();
         state.unordered.remove(&self.number);
-        if state.has_call_before(self.number) {
+        if had_left || state.has_call_before(self.number) {
             return;
         }
 
@@ -199,6 +213,12 @@ impl Drop for Place {
             next.wake();
         }
         self.queue.advanced.notify_waiters();
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.leave();
     }
 }
 
@@ -215,10 +235,19 @@ impl Stall {
     fn limit_since<T, F: Future<Output = Result<T>>>(
         self,
         began: Instant,
+        place: &Place,
         send: F,
     ) -> Pin<Box<impl Future<Output = F::Output>>> {
         let rest = self.limit.saturating_sub(began.elapsed());
         let timed_out = Error::Timeout { what: self.what, after: self.limit };
-        Box::pin(async move { timeout(rest, send).await.unwrap_or(Err(timed_out)) })
+        Box::pin(async move {
+            let mut send = pin!(send);
+            match timeout(rest, &mut send).await {
+                Ok(result) => result,
+                // Its message may have been published meanwhile.
+                Err(_) if place.has_left() => send.await,
+                Err(_) => Err(timed_out),
+            }
+        })
     }
 }

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     access::{Access, AccessState},
     base::{error::Result, task, time::timeout},
-    delivery::{DeliveryDriver, Gate, Publisher, SearchEvent},
+    delivery::{Accepted, DeliveryDriver, Gate, Publisher, SearchEvent},
     discovery::{
         KeepersInLog,
         findings::{Findings, KnownKeeper},
@@ -184,7 +184,7 @@ impl Outbound for Features {
         }
     }
 
-    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<(u64, u64)>> {
+    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<Accepted>> {
         self.publisher.publish(&self.sender, content, scope, on_sent).boxed()
     }
 
@@ -198,6 +198,7 @@ impl Outbound for Features {
     }
 
     fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {
+        self.publisher.end_joint_calls();
         let [settles, drains] = [PAYLOAD_DRAIN_SHARE, REQUEST_DRAIN_SHARE].map(|part| close_timeout.mul_f64(part));
         let saved = OptionFuture::from(self.saved_keepers.as_ref().map(|keepers| keepers.save()));
         let settled = future::join3(self.delivery.settled(), self.values.hand_over(), saved);

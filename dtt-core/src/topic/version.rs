@@ -16,7 +16,7 @@ use super::{features::Features, parts::Parts};
 use crate::{
     access::Sources,
     base::error::Result,
-    delivery::SearchEvent,
+    delivery::{Accepted, SearchEvent},
     discovery::{
         KeySchedule,
         findings::{Findings, KnownKeeper},
@@ -57,8 +57,8 @@ pub(crate) trait Outbound: Debug + Send + Sync {
     /// The most bytes of content.
     fn max_size(&self, scope: Scope) -> usize;
 
-    /// Returns the message's session and number. The message may be signed, and `on_sent` called, only after that.
-    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<(u64, u64)>>;
+    /// The message may be signed, and `on_sent` called, only after this has returned.
+    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<Accepted>>;
 
     /// What only version 2 topics offer.
     fn features(&self) -> Option<&Features> {

@@ -10,6 +10,7 @@ use iroh_gossip::{api, proto::Scope};
 
 use crate::{
     base::error::Result,
+    delivery::Accepted,
     events::Event,
     gossip::{Membership, OnSent, TopicSender, frame::max_content},
     topic::{Inbound, NodeServices, Outbound, Parts, Stack, Version},
@@ -47,11 +48,11 @@ impl Outbound for Plain {
         self.max_size
     }
 
-    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<(u64, u64)>> {
+    fn publish(&self, content: Bytes, scope: Scope, on_sent: OnSent) -> BoxFuture<'_, Result<Accepted>> {
         async move {
             self.membership.sender()?.broadcast(content.clone(), scope).await?;
             on_sent(content);
-            Ok((0, 0))
+            Ok(Accepted::Published(0, 0))
         }
         .boxed()
     }

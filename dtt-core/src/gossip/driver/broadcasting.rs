@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl GossipDriver {
-    pub(crate) fn broadcast(&mut self, Broadcast { content, scope, on_push }: Broadcast) {
+    pub(crate) fn broadcast(&mut self, Broadcast { content, scope, on_push, .. }: Broadcast) {
         let content = match content {
             Content::Ready(content) => Some(content),
             Content::Deferred(make) => make(),

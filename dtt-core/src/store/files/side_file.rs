@@ -152,8 +152,13 @@ impl SideFile {
     /// Fails unless the disk takes so many more bytes.
     pub(crate) fn probe(&self, bytes: usize) -> io::Result<()> {
         let written = self.backend.write(self.end as u64, &vec![0; bytes]);
-        self.backend.set_len(self.end as u64)?;
+        self.drop_leftovers()?;
         Ok(written?)
+    }
+
+    /// Removes whatever follows the last frame.
+    pub(crate) fn drop_leftovers(&self) -> io::Result<()> {
+        Ok(self.backend.set_len(self.end as u64)?)
     }
 
     /// The next frames overwrite the present ones, which spares the file system's metadata.

@@ -142,9 +142,22 @@ impl Journal {
         self.file.as_ref().map_or(0, SideFile::len) as u64
     }
 
-    pub(super) fn append(&mut self, key: &LogKey, record: &[u8]) -> io::Result<()> {
+    /// Appends a frame for each record, in one write.
+    pub(super) fn append(&mut self, key: &LogKey, records: &[Vec<u8>]) -> io::Result<()> {
         let file = self.file.as_mut().ok_or(io::Error::other("it is closed"))?;
-        file.append(&frames::encode(file.id, &key.seal(ASSOCIATED_DATA, record)), false)
+        let frames = records.iter().map(|record| frames::encode(file.id, &key.seal(ASSOCIATED_DATA, record)));
+        let bytes = frames.reduce(|mut all, frame| {
+            all.extend_from_slice(&frame);
+            all
+        });
+        let appended = file.append(&bytes.unwrap_or_default(), false);
+
+        // A failed write may have left whole frames. Recovery must not find them, since the next messages get the same numbers.
+        let may_have_leftovers = appended.is_err() && records.len() > 1;
+        if may_have_leftovers && file.drop_leftovers().is_err() {
+            self.close();
+        }
+        appended
     }
 
     pub(super) fn takes_writes(&self) -> bool {

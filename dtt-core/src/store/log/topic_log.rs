@@ -277,16 +277,23 @@ pub(crate) struct Health {
 impl Log {
     /// Adds a message of this node. It survives the process once this has returned.
     pub(crate) fn publish(&self, message: Stored) -> Result<()> {
-        let mut journal = self.append_to_journal(&Entry::Message(message.clone()).to_bytes())?;
-        let id = message.id();
-        self.add_aged(message, 0);
-        self.note_published(id);
+        self.publish_all(&[message])
+    }
+
+    /// The same for several messages. After an error, the log has none of them.
+    pub(crate) fn publish_all(&self, messages: &[Stored]) -> Result<()> {
+        let records: Vec<_> = messages.iter().map(|message| Entry::Message(message.clone()).to_bytes()).collect();
+        let mut journal = self.append_to_journal(&records)?;
+        for message in messages {
+            self.add_aged(message.clone(), 0);
+            self.note_published(message.id());
+        }
         journal.last = self.last();
         Ok(())
     }
 
-    /// Returns the locked journal, which must not be emptied before the caller has queued the record for the database.
-    pub(super) fn append_to_journal(&self, record: &[u8]) -> Result<MutexGuard<'_, Journal>> {
+    /// Returns the locked journal, which must not be emptied before the caller has queued the records for the database.
+    pub(super) fn append_to_journal(&self, records: &[Vec<u8>]) -> Result<MutexGuard<'_, Journal>> {
         let mut journal = self.journal.lock().unpoisoned();
         if self.lock().ending.is_some() {
             return Err(Error::Closed("the topic"));
@@ -294,7 +301,7 @@ impl Log {
         if journal.is_closed() {
             return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(StoreError::suspended)));
         }
-        if let Err(error) = journal.append(&self.key, record) {
+        if let Err(error) = journal.append(&self.key, records) {
             let problem = error.into();
             self.note_refused_write(&problem);
             return Err(self.error(&problem));

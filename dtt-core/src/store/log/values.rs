@@ -33,7 +33,7 @@ impl Log {
 impl StoredValues<'_> {
     /// Adds a write of this node. It survives the process once this has returned.
     pub(crate) fn publish(&self, row: ValueRow) -> error::Result<()> {
-        let mut journal = self.log.append_to_journal(&row.to_bytes())?;
+        let mut journal = self.log.append_to_journal(&[row.to_bytes()])?;
         self.put(row);
         journal.last_value = self.log.lock().values.serial;
         Ok(())

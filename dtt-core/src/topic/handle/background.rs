@@ -27,6 +27,7 @@ impl Topic {
     /// Lets the last broadcasts leave before a suspension.
     pub(crate) async fn hand_over_drafts(&self) {
         if let Some(features) = self.inner.outbound.features() {
+            features.publisher.end_joint_calls();
             features.delivery.hand_over_drafts().await;
         }
     }

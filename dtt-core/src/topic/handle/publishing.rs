@@ -1,12 +1,16 @@
 //! How a program publishes, and how large a message may be.
 
-use std::pin::pin;
+use std::{pin::pin, time::Duration};
 
 use bytes::Bytes;
 use iroh_gossip::proto::Scope;
 
 use super::{Topic, in_time};
-use crate::base::error::{Error, Result};
+use crate::{
+    base::error::{Error, Result},
+    delivery::Accepted,
+    topic::send_order,
+};
 
 impl Topic {
     /// Publishes a message to all other members.
@@ -58,7 +62,7 @@ impl Topic {
     /// ```
     pub async fn broadcast(&self, content: impl Into<Bytes>) -> Result<()> {
         let limit = self.context().config.timeouts().broadcast_timeout();
-        in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
+        self.send("broadcast", limit, content.into(), Scope::Swarm).await?;
         Ok(())
     }
 
@@ -66,7 +70,7 @@ impl Topic {
     /// 4,057 on a topic of protocol version 1. Otherwise this is like [`Topic::broadcast`].
     pub async fn broadcast_neighbors(&self, content: impl Into<Bytes>) -> Result<()> {
         let limit = self.context().config.timeouts().broadcast_neighbors_timeout();
-        in_time("broadcast_neighbors", limit, pin!(self.send(content.into(), Scope::Neighbors))).await?;
+        self.send("broadcast_neighbors", limit, content.into(), Scope::Neighbors).await?;
         Ok(())
     }
 
@@ -80,7 +84,24 @@ impl Topic {
     }
 
     /// Hands a message to the gossip layer when that has capacity. Returns the message's session and number.
-    pub(super) async fn send(&self, content: Bytes, scope: Scope) -> Result<(u64, u64)> {
+    pub(super) async fn send(
+        &self,
+        what: &'static str,
+        limit: Duration,
+        content: Bytes,
+        scope: Scope,
+    ) -> Result<(u64, u64)> {
+        match in_time(what, limit, pin!(self.accept(content, scope))).await? {
+            Accepted::Published(session, number) => Ok((session, number)),
+            // Another call may publish the message at any moment, so no timeout may say that nothing was sent.
+            Accepted::Gathered(gathered) => {
+                send_order::end_turn();
+                self.v2_features()?.publisher.finish(gathered).await
+            }
+        }
+    }
+
+    async fn accept(&self, content: Bytes, scope: Scope) -> Result<Accepted> {
         let size = content.len();
         let limit = self.inner.outbound.max_size(scope);
         if size > limit {
@@ -90,7 +111,7 @@ impl Topic {
         self.inner.send_order.broadcasts.run_unordered(Box::pin(self.clone().publish(content, scope))).await
     }
 
-    async fn publish(self, content: Bytes, scope: Scope) -> Result<(u64, u64)> {
+    async fn publish(self, content: Bytes, scope: Scope) -> Result<Accepted> {
         let parts = &self.inner.parts;
         self.resumed().await?;
         if let Some(access) = self.own_access() {
@@ -104,9 +125,12 @@ impl Topic {
                 samples.note_sent(sent);
             }
         };
-        let id = self.inner.outbound.publish(content, scope, Box::new(on_sent)).await?;
-        parts.counters.sent.add(1);
-        Ok(id)
+        let accepted = self.inner.outbound.publish(content, scope, Box::new(on_sent)).await?;
+        // A gathered message may still fail, so the publisher counts that one.
+        if matches!(accepted, Accepted::Published(..)) {
+            parts.counters.sent.add(1);
+        }
+        Ok(accepted)
     }
 
     /// The most bytes that [`Topic::broadcast`] takes: `delivery.max_payload`, which is 1 MiB by default. On a topic of

@@ -96,16 +96,15 @@ impl TopicSync {
 
     /// Exchanges all that is pending with other members. Also returns the messages that the call answers for.
     async fn exchange(&self) -> (UnansweredMessages, SyncFacts) {
-        let send_order = &self.topic.inner.send_order;
         let Some(features) = self.topic.inner.outbound.features() else {
-            send_order.barrier().await;
+            self.topic.barrier().await;
             return Default::default();
         };
         let delivery = &features.delivery;
 
         // The replica's part begins after the barrier. It would take a keeper that fails meanwhile for one that was gone before the call.
         let before_barrier = delivery.replica().stamp();
-        send_order.barrier().await;
+        self.topic.barrier().await;
         let has_failed_early = delivery.replica().has_lost_keeper(before_barrier);
         let after_barrier = delivery.replica().stamp();
 

@@ -17,6 +17,7 @@ mod file_systems;
 mod fleet;
 mod full_disk;
 mod history_pacing;
+mod joint_calls;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
