@@ -84,7 +84,7 @@ settings! {
         path: Option<PathBuf> = "default";
         /// The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`. Subscribers then read the
         /// log after the cursor of that reader's last `commit`, including this node's own messages. It needs a log. By default,
-        /// there is no reader.
+        /// there is no reader, so the word `default` is no name.
         reader: Option<String> = "default" within READER, since "0.1.12";
     }
     hidden {

@@ -109,7 +109,8 @@ impl Choice<'_> {
     /// The peers that offer the session's next message, or whose gossip is bringing the session.
     fn holders(&self, id: &SessionId) -> impl Iterator<Item = (&PeerId, &Link)> {
         let next = self.index.sessions[id].positions.settled();
-        let numbers = Ranges::of(next, next + 1);
+        // A false claim may have settled the highest number.
+        let numbers = Ranges::of(next, next.saturating_add(1));
         let gossip_source = self.gossip_source(id);
 
         self.links.active_remote().filter(move |(peer, link)| {

@@ -521,7 +521,7 @@ impl Link {
     pub(crate) fn route_to(&self, id: &SessionId, number: u64) -> Option<Route> {
         let route = self.watch()?.routes.get(id)?;
         let has_passed = self.fetch.offers.get(id).is_some_and(|offer| offer.settled > number);
-        let is_useful = !has_passed || self.has_promised(id, &Ranges::of(number, number + 1));
+        let is_useful = !has_passed || self.has_promised(id, &Ranges::of(number, number.saturating_add(1)));
         (is_useful && self.fetch.is_credible()).then_some(*route)
     }
 
