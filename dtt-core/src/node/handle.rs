@@ -477,7 +477,7 @@ async fn leave_network(node: Weak<Inner>) {
     let is_cut_off = close_unmoved(renewal.gossip.peers(), &renewal.connections).await;
 
     // The connection to the relay stays on the old network too, until iroh's pings fail. iroh 1.4 has no call that makes it reconnect,
-    // so the node takes another endpoint. That would end the program's own connections, if the program uses the endpoint.
+    // so the node takes another endpoint. That ends all connections, so none may be left, and the program must not have any of its own.
     let is_shared = node.upgrade().is_none_or(|node| node.given.get().is_some());
     if is_cut_off && renewal.endpoint.has_relays() && !is_shared && Box::pin(renewal.renew()).await {
         renewed(node).await;

@@ -49,11 +49,13 @@ pub(crate) async fn close_stranded(peers: Peers, connections: Connections, endpo
     tokio::join!(addresses, relays);
 }
 
-/// Ends the connections that no longer work after the machine has got another default network. Returns whether the node may be cut off:
-/// either it has no connection, or all those that leave the local networks were silent.
+/// Ends the connections that no longer work after the machine has got another default network. Returns whether no connection is left.
 pub(crate) async fn close_unmoved(peers: &Peers, connections: &Connections) -> bool {
-    let all = connections.all();
     let check = async |connection: &Connection| {
+        if is_local(connection) {
+            return true;
+        }
+
         // Acknowledgments of earlier packets may still arrive over the old network.
         sleep(timers::MIGRATION_DELAY + connection.round_trip().unwrap_or_default()).await;
         let has_answered = answers(connection).await;
@@ -62,10 +64,8 @@ pub(crate) async fn close_unmoved(peers: &Peers, connections: &Connections) -> b
         }
         has_answered
     };
-    let answered = join_all(all.iter().filter(|connection| !is_local(connection)).map(check)).await;
-
-    let are_all_silent = !answered.is_empty() && !answered.contains(&true);
-    all.is_empty() || are_all_silent
+    let are_kept = join_all(connections.all().iter().map(check)).await;
+    !are_kept.contains(&true)
 }
 
 /// A path within a local network does not take the default route.
