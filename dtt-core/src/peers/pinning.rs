@@ -10,13 +10,13 @@
 
 mod slowdown;
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use iroh::{EndpointAddr, TransportAddr};
 use rand::RngExt;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 use self::slowdown::Slowdown;
 use super::{
@@ -36,9 +36,8 @@ use crate::{
     transport::{HOLE_PUNCHING_REPEATS_ABOVE, PinnedDial, address_ranking},
 };
 
-/// Searches for a better path that a node runs or asks for at once. Each takes a second connection, and the process does not return the
-/// memory of a peak.
-const MAX_SEARCHES: usize = 8;
+/// A node with up to so many pinned connections searches on all of them at once.
+const SEARCHES_AT_ONCE: usize = 8;
 /// A search takes this many round trips beyond the time for hole punching, to exchange addresses and to validate a path.
 const SEARCH_ROUND_TRIPS: u32 = 4;
 /// Probes on both connections before their round trips are compared. Each sample moves QUIC's average by an eighth (RFC 9002, 5.3).
@@ -49,9 +48,8 @@ const COMPARISON_PROBES: u32 = 40;
 pub(crate) struct Pinning {
     peers: Peers,
     connections: Connections,
-    /// When this node last got an IP address that it did not have before.
+    /// When this node last got an IP address that it did not have before. Each pinned connection has a receiver.
     new_address_at: watch::Sender<Instant>,
-    searches: Arc<Semaphore>,
 }
 
 /// Why a connection has not been replaced.
@@ -73,8 +71,7 @@ enum Failure {
 
 impl Pinning {
     pub(crate) fn new(peers: Peers, connections: Connections) -> Self {
-        let searches = Arc::new(Semaphore::new(MAX_SEARCHES));
-        Self { peers, connections, new_address_at: watch::Sender::new(Instant::now()), searches }
+        Self { peers, connections, new_address_at: watch::Sender::new(Instant::now()) }
     }
 
     /// Follows each connection that the node dials after this call. The future runs for the node's lifetime.
@@ -115,11 +112,11 @@ impl Pinning {
         tokio::join!(close_old, while_open(&new, self.report_new_addresses(send)));
     }
 
-    /// Each report makes the dialer search for a better path, so the dialers get their reports in turn.
+    /// Each report makes the dialer search for a better path, so the dialers get their reports at different times.
     async fn report_new_addresses(&self, mut send: SendStream) {
         let mut new_addresses = self.new_addresses();
         while new_addresses.changed().await.is_ok() {
-            let _turn = self.searches.acquire().await;
+            sleep(self.search_delay()).await;
             new_addresses.mark_unchanged();
             // The dialer of an ordinary connection has stopped reading, since iroh tells it the addresses.
             if signal(&mut send).await.is_err() {
@@ -127,6 +124,15 @@ impl Pinning {
             }
             sleep(timers::HOLE_PUNCHING_TIME).await;
         }
+    }
+
+    /// Spreads the searches of a node with many pinned connections. Each search takes a second connection, and the process does not
+    /// return the memory of a peak.
+    fn search_delay(&self) -> Duration {
+        let other_connections = self.new_address_at.receiver_count().saturating_sub(1);
+        let rounds = u32::try_from(other_connections / SEARCHES_AT_ONCE).unwrap_or(u32::MAX);
+        let spread = (timers::HOLE_PUNCHING_TIME * rounds).min(timers::PINNING_JITTER);
+        random::rng().random_range(Duration::ZERO..=spread)
     }
 
     /// Replaces a dialed connection with a pinned and an ordinary one in turn. Ends with the connection, or when the peer refuses.
@@ -250,7 +256,7 @@ impl Pinning {
 
     /// An ordinary connection that has a much better path than the pinned one.
     async fn search(&self, pinned: &Connection) -> Result<Connection, Failure> {
-        let _turn = self.searches.acquire().await;
+        sleep(self.search_delay()).await;
         let present = direct_path(pinned).ok_or(Failure::PathChanged)?;
         let peer = EndpointAddr::from_parts(pinned.remote_id(), [present.remote.clone()]);
         let dial = self.peers.endpoint().connect_unpinned(peer);

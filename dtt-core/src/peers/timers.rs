@@ -30,7 +30,7 @@ pub(super) const REQUEST_LINGER: Duration = Duration::from_secs(4);
 /// The time before a connection is pinned, and between attempts. A short job ends before the first one.
 pub(super) const PINNING_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(20), Duration::from_secs(3600));
 /// The first attempt waits up to this much longer. A keeper's leaves connect together after its restart, and each replacement costs the
-/// keeper a second connection for about 10 s.
+/// keeper a second connection for about 10 s. Searches for a better path are spread over at most the same time.
 pub(super) const PINNING_JITTER: Duration = Duration::from_secs(60);
 /// A connection that carries nothing for so long is not in the middle of a transfer.
 pub(super) const PINNING_QUIET_TIME: Duration = Duration::from_millis(500);

@@ -5,16 +5,23 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
+    task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
-use futures_util::FutureExt;
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, join_all},
+};
 use iroh::EndpointId;
 
 use super::*;
 use crate::{
-    base::random::generate_secret_key,
+    base::{
+        connection::{Sink, WriteError},
+        random::generate_secret_key,
+    },
     config::{LogConfig, Protocol, TopicConfig},
     events::{Event, Events},
     node::{JoinOptions, Node, Testnet},
@@ -246,6 +253,63 @@ async fn the_acceptor_frees_a_replaced_connection() {
     let pinning = nodes[0].pinning().unwrap();
     let _pinned = finish(pin(&pinning, &dialed(&pinning, nodes[1].id())).await).await;
     patiently(until(|| old.upgrade().is_none())).await;
+}
+
+/// Stands in for the stream to a leaf, and tells when a report is written.
+#[derive(Debug)]
+struct Reports(mpsc::UnboundedSender<Instant>);
+
+impl Sink for Reports {
+    fn poll_write(&mut self, _: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize, WriteError>> {
+        self.0.send(Instant::now()).unwrap();
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn finish(&mut self) -> BoxFuture<'static, ()> {
+        async {}.boxed()
+    }
+
+    fn reset(&mut self) {}
+}
+
+/// How long after a keeper's new address each of its pinned leaves is told, in ascending order. The clock has to be paused.
+async fn report_delays(pinning: &Pinning, leaves: usize) -> Vec<Duration> {
+    // A new connection would be told of a recent address at once.
+    sleep(timers::HOLE_PUNCHING_TIME).await;
+    let (told, mut times) = mpsc::unbounded_channel();
+    let reporters = join_all((0..leaves).map(|_| pinning.report_new_addresses(Box::new(Reports(told.clone())))));
+
+    let observe = async {
+        sleep(Duration::from_secs(1)).await;
+        let changed = Instant::now();
+        pinning.new_address_at.send_replace(changed);
+        let mut delays = Vec::new();
+        while delays.len() < leaves {
+            delays.push(times.recv().await.unwrap() - changed);
+        }
+        delays
+    };
+    tokio::select! {
+        _ = reporters => panic!("the reports have ended"),
+        delays = observe => delays,
+    }
+}
+
+#[tokio::test]
+async fn all_leaves_learn_a_new_address_within_a_minute_but_not_together() {
+    let keeper = node(true).await;
+    let pinning = keeper.pinning().unwrap();
+    keeper.close().await;
+    tokio::time::pause();
+
+    // Tokio rounds each timer up to a millisecond.
+    let delays = report_delays(&pinning, 8).await;
+    assert!(delays[7] <= Duration::from_millis(1), "{delays:?}");
+
+    let delays = report_delays(&pinning, 1000).await;
+    assert!(delays[999] < Duration::from_secs(61), "{:?}", delays[999]);
+    // A search takes 5 s, and no quarter of the leaves may search at the same time.
+    assert!(delays.windows(250).all(|quarter| quarter[249] - quarter[0] > Duration::from_secs(5)));
 }
 
 #[test]
