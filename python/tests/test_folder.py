@@ -6,15 +6,17 @@ import fcntl
 import os
 import queue
 import random
+import shutil
 import socket
 import stat
 import subprocess
 import sys
 import threading
+from concurrent import futures
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE, eventually
+from conftest import PATIENCE, eventually, run_program
 
 import dtt
 from dtt import blocking
@@ -36,6 +38,41 @@ with blocking.Node(dtt.Testnet.node_config_for(bootstrap), dir=folder) as node:
                 print("handled", event.content.decode(), flush=True)
                 topic.commit(event.cursor)
                 print("committed", event.content.decode(), flush=True)
+"""
+
+#: A slow disk, which says after each flush of a log whether the lock file $LOCK is held.
+WATCHFUL_DISK = r"""
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int fdatasync(int file) {
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/messages")) {
+        usleep(200000);
+        int lock = open(getenv("LOCK"), O_RDONLY);
+        dprintf(1, flock(lock, LOCK_EX | LOCK_NB) == 0 ? "free\n" : "locked\n");
+        close(lock);
+    }
+    return syscall(SYS_fdatasync, file);
+}
+"""
+
+LAST_WORDS = """
+import os, sys
+import dtt
+from dtt import blocking
+
+node = blocking.Node(dtt.Testnet.node_config_for("127.0.0.1:1"), dir=sys.argv[1])
+topic = node.join(dtt.Ticket.create(), log="messages")
+topic.broadcast("last words")
+os.write(1, b"closing\\n")
 """
 
 
@@ -112,6 +149,30 @@ def test_a_second_node_fails_before_it_binds_or_waits_for_the_first(testnet: dtt
     with blocking.Node(testnet.node_config(dir=tmp_path).with_options(f"log.lock_wait={PATIENCE}s")) as second:
         assert second.id == first.id
     closing.join()
+
+
+def test_a_node_waits_for_the_port_of_its_folders_previous_process(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    with futures.ThreadPoolExecutor(1) as pool, socket.socket(type=socket.SOCK_DGRAM) as previous:
+        previous.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{previous.getsockname()[1]}"
+        node = blocking.Node(testnet.node_config(dir=tmp_path, bind_addresses=[address]))
+        starting = pool.submit(node.start)
+        eventually((tmp_path / "lock").exists, "the node takes the folder")
+        assert not futures.wait([starting], timeout=1).done
+
+        previous.close()
+        with starting.result(PATIENCE):
+            assert address in map(str, node.address.ip_addresses)
+
+
+@pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="it needs Linux and cc")
+@pytest.mark.parametrize("ending", ["node.close()", "del topic, node"])
+def test_the_folder_is_released_after_its_logs(tmp_path: Path, ending: str) -> None:
+    library, folder = str(tmp_path / "disk.so"), tmp_path / "data"
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=WATCHFUL_DISK, text=True, check=True)
+    done = run_program(LAST_WORDS + ending, str(folder), LD_PRELOAD=library, LOCK=str(folder / "lock"))
+    assert done.returncode == 0, done.stderr
+    assert set(done.stdout.partition("closing")[2].split()) == {"locked"}
 
 
 def test_a_folder_whose_key_the_command_holds_is_refused(testnet: dtt.Testnet, tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 use std::{
     fs::{DirBuilder, File},
     io::{self, ErrorKind},
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
@@ -62,6 +63,7 @@ impl Folder {
             }
             sleep(timers::LOCK_POLL_INTERVAL).await;
         }
+        await_ports(config.bind_addresses()).await;
 
         let mut completed = config.clone().into_builder();
         if config.secret_key.is_none() {
@@ -139,6 +141,14 @@ impl Folder {
 
     fn in_use(&self) -> Error {
         Error::argument("dir", format!("{}: another node of this process or {LOG_IS_LOCKED}", self.path.display()))
+    }
+}
+
+/// A node that closes or is suspended releases its folder before its ports. So the folder's previous process may still have them.
+async fn await_ports(addresses: &[SocketAddr]) {
+    let began = Instant::now();
+    while began.elapsed() < timers::PORT_RELEASE_TIMEOUT && addresses.iter().copied().any(closing::is_taken) {
+        sleep(timers::PORT_POLL_INTERVAL).await;
     }
 }
 

@@ -128,7 +128,8 @@ impl Node {
     /// Panics outside of a Tokio runtime.
     ///
     /// With the option `dir`, it fails with `InvalidArgument` if the folder's key is damaged, or if another node still runs on the
-    /// folder after `log.lock_wait` ([`Error::is_log_locked`](crate::Error::is_log_locked)).
+    /// folder after `log.lock_wait` ([`Error::is_log_locked`](crate::Error::is_log_locked)). Such a node also waits up to 10 s for a
+    /// fixed port that is in use, since the folder's previous process may still have that port.
     pub async fn spawn(config: NodeConfig) -> Result<Self> {
         // Public futures are boxed, here and below, to keep the caller's stack small.
         Box::pin(Self::spawn_with_clock(config, unix_seconds)).await
