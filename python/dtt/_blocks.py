@@ -85,7 +85,7 @@ class JoinArguments(Protocol):
 
     def begin(self, node: _dtt.Node, elapsed: float = 0.0) -> _dtt.Call[_dtt.Topic]: ...
     def key(self, topic: _dtt.Topic) -> Hashable: ...
-    def expected_key(self) -> Hashable | None: ...
+    def expected_key(self) -> Hashable: ...
 
 
 class Join:
@@ -116,8 +116,7 @@ class Join:
         """An explicit close ends a waiting join, even if blocks have closed other topics meanwhile."""
         if not self._closed_keys:
             return False
-        key = self._arguments.expected_key()
-        return key is None or key in self._closed_keys
+        return self._arguments.expected_key() in self._closed_keys
 
     def accept(self, handle: _dtt.Topic) -> None:
         # The engine's join has waited for a closing topic. So if an earlier attempt's handle is still open, that handle

@@ -144,9 +144,8 @@ class Arguments:
             return topic.id()
         return self._key_in_version_1(topic.id())
 
-    def expected_key(self) -> Hashable | None:
-        """The :meth:`key` of a join that has failed, or None for a name that no ticket can have. Deriving a key from a
-        secret takes tens of milliseconds."""
+    def expected_key(self) -> Hashable:
+        """The :meth:`key` of a join that has failed. Deriving a key from a secret takes tens of milliseconds."""
         name = self._name
         if isinstance(name, Ticket):
             return name._identify()[1]
@@ -156,11 +155,7 @@ class Arguments:
             return self._key_in_version_1(TopicId(name))
 
         assert self._secret is not None
-        try:
-            text = name if isinstance(name, str) else bytes(name).decode()
-            return Ticket.from_secret(text, self._secret)._identify()[1]
-        except (UnicodeDecodeError, InvalidArgumentError):
-            return None
+        return Ticket._topic_id_of(name, self._secret)
 
     def _key_in_version_1(self, topic_id: TopicId) -> Hashable:
         secret = self._secret.encode() if isinstance(self._secret, str) else self._secret

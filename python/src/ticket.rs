@@ -83,6 +83,14 @@ impl Ticket {
         Ok((Self(plain), TopicId(*keys.topic_id())))
     }
 
+    /// The id of the topic with this name and secret, even if no ticket can hold the name. It takes some tens of milliseconds.
+    #[staticmethod]
+    fn _topic_id_of(py: Python<'_>, name: &Bound<'_, PyAny>, secret: &Bound<'_, PyAny>) -> PyResult<TopicId> {
+        let (name, secret) = (buffer_or_text(name, "name")?, buffer_or_text(secret, "secret")?);
+        let keys = py.detach(|| dtt_core::wire::v2::TopicKeys::from_secret(&name, &secret, None));
+        Ok(TopicId(*keys.map_err(Fault::from)?.topic_id()))
+    }
+
     fn __str__(&self) -> String {
         self.0.to_text().to_string()
     }

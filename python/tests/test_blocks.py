@@ -208,6 +208,8 @@ def test_the_last_block_may_end_while_a_join_waits_for_a_neighbor(author: blocki
     [
         {"name": ROOM},
         {"name": b"room", "secret": "secret"},
+        {"name": b"not UTF-8: \xff", "secret": "secret"},
+        {"name": "no ticket has\na control character", "secret": "secret"},
         {"name": "room", "secret": "secret", "options": "protocol=v1"},
         {"name": dtt.TopicId("room"), "secret": "secret"},
     ],
