@@ -181,6 +181,27 @@ def test_contacts_that_lack_an_author_of_the_log(
         path.with_suffix(".lost").unlink(missing_ok=True)
 
 
+@pytest.mark.parametrize(("limit", "value"), [("SAMPLE_ENTRIES", 1), ("SAMPLE_BYTES", 1)])
+def test_another_log_is_a_loss_if_the_keeper_reads_only_a_part_of_it(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, value: int
+) -> None:
+    monkeypatch.setattr(stored, limit, value)
+    topic = shell.member(log=tmp_path / "log")
+    saved = Table({}, {}, saving.UNKNOWN_CURSOR)
+    for is_known in True, False, True:
+        with shell.member() as author:
+            author.confirm(author.post(b"reading"), 1, PATIENCE)
+        if is_known:
+            saved.note_message(str(shell.ids[-1]), 1, 5, 5)
+
+    path = tmp_path / "members" / str(topic.id)[:16]
+    path.parent.mkdir()
+    path.write_bytes(file.encode(saved, NOW))
+    monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
+    with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
+        assert "may not know a silent device" in str(contacts.members("ticket", Expected(), NOW).problem)
+
+
 def test_a_backup_in_place_of_a_new_keepers_log_is_a_loss(shell: Shell, tmp_path: Path) -> None:
     with shell.member(log=tmp_path / "empty") as topic:
         recorder.Recorder(topic, shell.ids[0], tmp_path).close()

@@ -110,18 +110,22 @@ class Recorder:
 
         A crash loses the members of its last minute, who follow the saved cursor. An unknown author before that cursor
         is one whom the operator has deleted. But another log may have replaced the one that the cursor comes from. An
-        unknown author at the oldest end then shows that the contacts do not cover this log.
+        unknown author at the oldest end then shows that the contacts do not cover this log. If that log has
+        messages between its sampled ends, nothing shows that the contacts have their authors.
         """
+        end = self.topic.cursor_before(0)
         before_newest = self.topic.cursor_before(stored.SAMPLE_ENTRIES)
         if stored.is_of_this_log(self.topic, saved_cursor):
             authors = stored.sample_later_authors(self.topic, max(saved_cursor, before_newest))
         else:
             oldest = stored.sample_authors(self.topic, 0)
             newest = stored.sample_authors(self.topic, before_newest)
-            authors = oldest | newest
+            authors = oldest.authors | newest.authors
             # If the log was empty at the last save, a crash explains the newest authors.
-            explained = known | set(newest) if saved_cursor == 0 else known
-            if oldest.keys() - explained:
+            explained = known | set(newest.authors) if saved_cursor == 0 else known
+            unread_parts = (oldest.reached, before_newest), (newest.reached, end)
+            has_unread = any(stored.has_messages_between(self.topic, *part) for part in unread_parts)
+            if has_unread or oldest.authors.keys() - explained:
                 self._saver.note_loss()
 
         present = known | set(self.table.contacts(int(time.time())))

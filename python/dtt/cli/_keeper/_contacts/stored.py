@@ -10,6 +10,7 @@ from __future__ import annotations
 import itertools
 import threading
 import time
+from typing import NamedTuple
 
 import dtt
 from dtt import blocking
@@ -24,10 +25,18 @@ SAMPLE_BYTES = 4 << 20
 MAX_CURSOR_DISTANCE = 1 << 40
 
 
-def sample_authors(topic: blocking.Topic, after: int) -> dict[str, Contact]:
-    """The authors of the first messages after a cursor, each as last seen when it sent its message."""
+class Sample(NamedTuple):
+    authors: dict[str, Contact]
+    """Each as last seen when it sent its message."""
+    reached: int
+    """The cursor up to which the log was read."""
+
+
+def sample_authors(topic: blocking.Topic, after: int) -> Sample:
+    """The authors of the first messages after a cursor."""
     now = int(time.time())
     authors: dict[str, Contact] = {}
+    reached = after
     size = 0
     with topic.stored_after(after) as entries:
         for entry in itertools.islice(entries, SAMPLE_ENTRIES):
@@ -36,17 +45,25 @@ def sample_authors(topic: blocking.Topic, after: int) -> dict[str, Contact]:
 
             sent_at = min(int(entry.sent_at.timestamp()), now)
             authors[str(entry.author)] = Contact(sent_at, sent_at, sent_at, entry.session)
+            reached = entry.cursor or reached
             size += len(entry.content)
             if size >= SAMPLE_BYTES:
                 break
-    return authors
+    return Sample(authors, reached)
 
 
 def sample_later_authors(topic: blocking.Topic, cursor: int) -> dict[str, Contact]:
-    """Like :func:`sample_authors`, but an older copy of the log, which does not know the cursor, has none."""
+    """The authors of :func:`sample_authors`, but an older copy of the log, which does not know the cursor, has none."""
     with topic.stored_after(cursor) as entries:
         is_unknown = isinstance(next(entries, None), dtt.Lagged)
-    return {} if is_unknown else sample_authors(topic, cursor)
+    return {} if is_unknown else sample_authors(topic, cursor).authors
+
+
+def has_messages_between(topic: blocking.Topic, after: int, last: int) -> bool:
+    """Whether the log has a message after the first cursor, and up to the second one."""
+    with topic.stored_after(after) as entries:
+        cursor = next((entry.cursor for entry in entries if isinstance(entry, dtt.Received)), None)
+    return cursor is not None and cursor <= last
 
 
 def is_of_this_log(topic: blocking.Topic, cursor: int) -> bool:
