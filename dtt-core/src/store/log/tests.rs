@@ -4,6 +4,7 @@ mod downgrades;
 mod files;
 mod forgetting;
 pub(crate) mod kills;
+mod outages;
 #[cfg(unix)]
 mod ownership;
 mod pages;

@@ -143,7 +143,7 @@ impl Writer {
             log.status.borrow().failure.clone().map_or(Ok(()), Err)
         };
         let is_replaced = written.as_ref().is_err_and(StoreError::is_final);
-        self.handle_outcome(&written, is_replaced);
+        let has_claimed_outage = self.handle_outcome(&written, is_replaced);
 
         // The file is released before the status changes, since a caller that sees the new status may open the file.
         if ending.is_some() || suspends || is_replaced {
@@ -155,6 +155,7 @@ impl Writer {
         log.status.send_modify(|status| {
             status.commits += 1;
             status.failure = written.err();
+            status.has_refused_write &= !has_claimed_outage;
             status.is_closed = ending.is_some();
             status.is_suspended = suspends;
         });
@@ -177,17 +178,19 @@ impl Writer {
         self.shrink()
     }
 
-    /// Reports when a failure begins or ends, and prepares the file for the next attempt.
-    fn handle_outcome(&self, written: &Result<()>, is_replaced: bool) {
+    /// Reports when a failure begins or ends, and prepares the file for the next attempt. Returns whether it has
+    /// [claimed](Self::claim_outage) the warning about a new outage.
+    pub(super) fn handle_outcome(&self, written: &Result<()>, is_replaced: bool) -> bool {
         let log = &self.log;
         let was = log.status.borrow().failure.clone();
         let has_refused_write = log.status.borrow().has_refused_write;
         let was_working = was.is_none() && !has_refused_write;
+        let is_new_outage = written.is_err() && was.is_none() && self.claim_outage();
         let is_newly_unrepaired = matches!(written, Err(StoreError::Unrepaired(_))) && !log.is_unrepaired();
         let is_newly_replaced = |problem: &StoreError| is_replaced && was.as_ref() != Some(problem);
 
         match written {
-            Err(problem) if was_working || is_newly_unrepaired || is_newly_replaced(problem) => {
+            Err(problem) if is_new_outage || is_newly_unrepaired || is_newly_replaced(problem) => {
                 tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
             }
             Ok(()) if has_refused_write && !log.journal.lock().unpoisoned().takes_writes() => {}
@@ -208,6 +211,13 @@ impl Writer {
             // A publisher that finds the journal closed reads the reason here.
             log.status.send_modify(|status| status.failure = written.clone().err());
         }
+        is_new_outage
+    }
+
+    /// A publisher may meet the same outage while the writer is in its step. Only the one that sets `has_refused_write` warns. The
+    /// writer clears the flag at the end of that step, when `failure` takes its place.
+    fn claim_outage(&self) -> bool {
+        self.log.status.send_if_modified(|status| !std::mem::replace(&mut status.has_refused_write, true))
     }
 
     /// Gives the disk's space back once a log whose `log.size` was lowered is trimmed to that.
