@@ -317,6 +317,8 @@ pub(crate) enum Seen {
         hash: blake3::Hash,
         late: bool,
         from: EndpointId,
+        /// Whether the node has asked for the message. Otherwise gossip has brought it.
+        is_fetched: bool,
     },
     Gap {
         author: EndpointId,

@@ -30,7 +30,7 @@ fn id(number: u64) -> MessageId {
 }
 
 fn message(number: u64) -> Seen {
-    Seen::Message { id: id(number), hash: blake3::hash(b""), late: false, from: key(0) }
+    Seen::Message { id: id(number), hash: blake3::hash(b""), late: false, from: key(0), is_fetched: false }
 }
 
 /// A connection that stays open.
@@ -639,7 +639,9 @@ fn a_session_may_count_as_earlier_only_if_its_author_has_lost_its_log_and_its_cl
         let (at, hash) = (seconds(60), blake3::hash(b""));
         let published = Published { process: 2, began: at, at, size: 0, hash, flushed: false, may_be_lost: false };
         trace.published.insert(lower, published);
-        trace.processes[1].plain.push((at, Seen::Message { id: lower, hash, late: false, from: key(0) }));
+        trace.processes[1]
+            .plain
+            .push((at, Seen::Message { id: lower, hash, late: false, from: key(0), is_fetched: false }));
         if has_lost_log {
             let harm = Harm::Replaced;
             trace.incidents.push(Incident { member: 0, at: seconds(40), harm, process: None, next_process: 2 });

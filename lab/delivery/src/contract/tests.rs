@@ -201,7 +201,8 @@ fn a_write_on_a_connected_keepers_disk_is_not_unconfirmed() {
 
 #[test]
 fn no_report_stands_for_a_message_of_the_history_that_a_neighbor_has() {
-    let message = Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER) };
+    let message =
+        Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER), is_fetched: false };
     for (holder, seen, rule) in [(KEEPER, message, None), (KEEPER, Seen::Lagged, Some(6)), (GONE, Seen::Lagged, None)] {
         let mut run = Run::new(&[holder]);
         run.scenario.members[SENSOR].wants_history = true;

@@ -450,6 +450,8 @@ impl Program {
                 hash: blake3::hash(&message.content),
                 late: message.late,
                 from: message.delivered_from,
+                // A fetched message has the largest number of hops. iroh-gossip shows that number only as text.
+                is_fetched: format!("{:?}", message.scope) == format!("Swarm(Round({}))", u16::MAX),
             },
             Event::Gap(gap) => {
                 Seen::Gap { author: gap.author, session: gap.session, numbers: gap.first..gap.first + gap.count }
