@@ -281,7 +281,7 @@ impl Network {
     pub(crate) fn is_congested(&self) -> bool {
         let state = lock(&self.state);
         let mut weak_lines = state.weak_links.values().flat_map(|link| [&link.up, &link.down]);
-        let has_weak_queue = weak_lines.any(|line| line.queued() > BUSY_QUEUE);
+        let has_weak_queue = weak_lines.any(|line| line.backlog() > BUSY_QUEUE);
         has_weak_queue || state.slow_link.as_ref().is_some_and(|link| link.is_congested())
     }
 

@@ -135,7 +135,7 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
 async fn pass_handshake(network: &Network, from: usize, to: usize) {
     const HANDSHAKE_BYTES: usize = 2400;
     for line in network.weak_lines(from, to) {
-        tokio::time::sleep_until(line.occupy(tokio::time::Instant::now(), HANDSHAKE_BYTES)).await;
+        tokio::time::sleep_until(line.occupy_for_handshake(HANDSHAKE_BYTES)).await;
     }
 }
 

@@ -42,6 +42,8 @@ impl WeakLink {
 pub(super) struct Line {
     weakness: Weakness,
     free_at: Mutex<Instant>,
+    /// When the last packet of a handshake has passed.
+    handshakes_end_at: Mutex<Instant>,
     carried: Mutex<usize>,
     /// Lets the connections take turns at a full queue.
     waiting: tokio::sync::Mutex<()>,
@@ -50,11 +52,31 @@ pub(super) struct Line {
 impl Line {
     fn new(weakness: Weakness) -> Arc<Self> {
         let free_at = Mutex::new(Instant::now());
-        Arc::new(Self { weakness, free_at, carried: Mutex::new(0), waiting: tokio::sync::Mutex::new(()) })
+        let handshakes_end_at = Mutex::new(Instant::now());
+        Arc::new(Self {
+            weakness,
+            free_at,
+            handshakes_end_at,
+            carried: Mutex::new(0),
+            waiting: tokio::sync::Mutex::new(()),
+        })
     }
 
     pub(super) fn queued(&self) -> Duration {
         lock(&self.free_at).saturating_duration_since(Instant::now())
+    }
+
+    /// The part of the queue behind the last handshake. An idle member still dials its lost contacts, which is no backlog.
+    pub(super) fn backlog(&self) -> Duration {
+        let begins_at = Instant::now().max(*lock(&self.handshakes_end_at));
+        lock(&self.free_at).saturating_duration_since(begins_at)
+    }
+
+    /// Queues the packets of a handshake. Returns when they have passed.
+    pub(super) fn occupy_for_handshake(&self, bytes: usize) -> Instant {
+        let passed_at = self.occupy(Instant::now(), bytes);
+        *lock(&self.handshakes_end_at) = passed_at;
+        passed_at
     }
 
     /// A packet waits no longer, unless small packets have come on top of a full queue.
