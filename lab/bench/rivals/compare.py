@@ -1,4 +1,4 @@
-"""Measures libdtt beside gossipsub, zenoh and TCP. lab/bench/rivals/run starts it.
+"""Measures libdtt beside gossipsub, zenoh and TCP. lab/bench/rivals/run gets those, and starts it.
 
 The systems of a row take turns: first comes run 1 of each, then run 2. So a change in the machine's load affects all.
 In target/rivals, report.md gets the medians, ranges.md the least and the most, and throughput.svg a plot.
@@ -132,6 +132,7 @@ def select() -> tuple[list[Row], list[str]]:
 
 def main() -> int:
     rows, systems = select()
+    BUILD.mkdir(parents=True, exist_ok=True)
     report = [line("", systems), "|---|" + "--:|" * len(systems)]
     ranges = report.copy()
     print(*report, sep="\n", flush=True)

@@ -31,6 +31,12 @@ def message(kind: bytes, size: int) -> bytes:
     return HEAD.pack(kind, time.time_ns()).ljust(size, b".")
 
 
+def offline_options(address: str) -> str:
+    """dtt's options for a node that uses only this address and the DHT of the first host."""
+    no_services = "relays=disabled,address_lookups=disabled,port_mapping=false"
+    return f"{no_services},bind_addresses={address}:0,dht.bootstrap={NET}1:6881,dht.port=0"
+
+
 class Member:
     """The commands. A subclass has ``start``, which returns what later members need to join, ``publish`` and ``ask``."""
 
@@ -89,8 +95,7 @@ class Dtt(Member):
 
     def node(self, address: str, options: str = "", key: bytes = b"") -> c_void_p:
         config = self.make("dtt_config_new")
-        offline = f"relays=disabled,address_lookups=disabled,port_mapping=false,bind_addresses={address}:0"
-        for text in offline, f"dht.bootstrap={NET}1:6881,dht.port=0", self.options, options:
+        for text in offline_options(address), self.options, options:
             self.call("dtt_config_set_all", config, text.encode())
         if key:
             self.call("dtt_config_set_secret_key", config, key, c_size_t(32))

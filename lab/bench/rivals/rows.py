@@ -11,13 +11,16 @@ from functools import partial
 from itertools import pairwise
 
 import cost
+import rates
 from hosts import Host, World
 from members import NET
+from rates import Burst, processor_per_message
 
 Figures = dict[str, float]
 SIZES = {"256 B": 256, "3 KB": 3000, "8 KB": 8000, "100 KB": 100_000, "1 MiB": 1 << 20}
 PUB_SUB = ("dtt", "gossipsub", "zenoh")
 USUAL = (*PUB_SUB, "tcp")
+SHARED_SIGNATURES = "delivery.batch_signatures=true"
 
 
 @dataclass(frozen=True)
@@ -73,20 +76,7 @@ def collect(world: World, receiver: Host, count: int, since: int) -> list[tuple[
     return heard
 
 
-def processor_per_message(sender: Host, receiver: Host, count: int) -> Callable[[], Figures]:
-    """Starts to measure, and returns the function that stops. The time includes the members' own Python or Go."""
-    hosts = {"sender": sender, "receiver": receiver}
-    before = {role: host.processor_ms() for role, host in hosts.items()}
-
-    def stop() -> Figures:
-        spent = {role: host.processor_ms() - before[role] for role, host in hosts.items()}
-        spent["both"] = sum(spent.values())
-        return {f"processor µs for a message, {role}": ms * 1e3 / count for role, ms in spent.items()}
-
-    return stop
-
-
-def burst(world: World, sender: Host, receiver: Host, size: int, count: int) -> Figures:
+def send_at_once(world: World, sender: Host, receiver: Host, size: int, count: int) -> Figures:
     """The sender publishes as fast as it can."""
     began = time.time_ns()
     stop = processor_per_message(sender, receiver, count)
@@ -97,9 +87,11 @@ def burst(world: World, sender: Host, receiver: Host, size: int, count: int) -> 
     return {"messages/s": per_second(heard)} | costs
 
 
-def rate(world: World, size: int, count: int, options: str = "delivery.batch_signatures=false") -> Figures:
-    sender, receiver = world.members(2, f"event_capacity={count},{options}")
-    return burst(world, sender, receiver, size, count)
+def rate(world: World, burst: Burst) -> Figures:
+    if world.system == "dtt":
+        return rates.measure(world, burst)
+    sender, receiver = world.members(2)
+    return send_at_once(world, sender, receiver, burst.size, burst.count)
 
 
 def memory(world: World) -> Figures:
@@ -328,13 +320,17 @@ def removal(world: World) -> Figures:
 def team_rate(world: World, is_managed: bool, count: int = 30_000) -> Figures:
     owner, (receiver,), _ = team(world, [1], is_managed)
     time.sleep(1)
-    return burst(world, owner, receiver, 256, count)
+    return send_at_once(world, owner, receiver, 256, count)
 
 
 def counted(
     what: str, measure: Callable[[World], Figures], systems: tuple[str, ...] = ("dtt",), start: float = 3
 ) -> Row:
     return Row("city", what, measure, systems, runs=3, is_count=True, start=start)
+
+
+def burst_row(what: str, burst: Burst, systems: tuple[str, ...] = ("dtt",)) -> Row:
+    return Row("near", f"burst, {what}", partial(rate, burst=burst), systems, runs=3)
 
 
 ROWS = [
@@ -379,23 +375,17 @@ ROWS = [
     Row("far", "from a log, 256 B, ordinary", partial(team_rate, is_managed=False), ("dtt",), runs=3),
     Row("far", "from a log, 256 B, managed", partial(team_rate, is_managed=True), ("dtt",), runs=3),
     Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr"), runs=3),
-    Row("near", "256 B", partial(rate, size=256, count=30_000), runs=3),
-    Row(
-        "near",
-        "256 B, unsigned",
-        partial(rate, size=256, count=60_000, options="unsigned_messages=true"),
-        ("dtt",),
-        runs=3,
+    burst_row("256 B", Burst(256, 30_000), USUAL),
+    burst_row("256 B, unsigned", Burst(256, 60_000, "unsigned_messages=true")),
+    burst_row("256 B, batch_signatures", Burst(256, 60_000, SHARED_SIGNATURES)),
+    burst_row("8 KB", Burst(8000, 4000), USUAL),
+    burst_row("256 B from a log", Burst(256, 10_000, sender_has_log=True)),
+    burst_row("256 B from a log, batch_signatures", Burst(256, 10_000, SHARED_SIGNATURES, sender_has_log=True)),
+    burst_row(
+        "256 B from a log, batch_signatures, 32 pending calls",
+        Burst(256, 15_000, SHARED_SIGNATURES, sender_has_log=True, pending=32),
     ),
-    Row(
-        "near",
-        "256 B, batch_signatures",
-        partial(rate, size=256, count=60_000, options="delivery.batch_signatures=true"),
-        ("dtt",),
-        runs=3,
-    ),
-    Row("near", "8 KB", partial(rate, size=8000, count=4000)),
-    Row("near", "from a log, 256 B", partial(team_rate, is_managed=False), ("dtt",), runs=3),
+    burst_row("100 KB between two logs", Burst(100_000, 600, sender_has_log=True, receiver_has_log=True)),
     Row("near", "catching up a log", log, ("dtt", "tcp"), runs=3),
     Row("near", "one message of 256 B", lone, runs=3),
     Row("near", "memory", memory, ("dtt",)),
