@@ -44,7 +44,7 @@ use crate::{
     stats::Refusal,
     store::Status,
     wire::v2::{
-        Envelope,
+        Detached, Envelope,
         replication::{AwaitStored, WatchRequest},
     },
 };
@@ -442,6 +442,8 @@ impl DeliveryDriver {
         if let Some(payload) = message.payload.filter(|it| is_new && it.length <= self.delivery.payloads.max() as u64) {
             if self.delivery.payloads.take_pushed(payload, &pushed) {
                 self.fetched(message, Ok(pushed));
+            } else if let Some(content) = self.own_copy(&payload, arrival) {
+                self.fetched(message, Ok(content));
             } else {
                 self.fetch(message);
             }
@@ -449,6 +451,12 @@ impl DeliveryDriver {
             self.delivery.payloads.complete_download(payload, &pushed);
         }
         is_new
+    }
+
+    /// The payload of an envelope that this node has fetched from its own memory.
+    fn own_copy(&self, payload: &Detached, arrival: Arrival) -> Option<Bytes> {
+        let is_own = matches!(arrival, Arrival::Response(task) if task.peer == *self.control.id().as_bytes());
+        is_own.then(|| self.delivery.replica().retained_payload(payload)).flatten()
     }
 
     /// Like [`Delivery::update`], but the topic's task takes the events next anyway.

@@ -80,6 +80,11 @@ impl Positions {
         number >= self.next && number >= self.floor && !self.served.contains(number)
     }
 
+    /// Whether the session has gone back for its log, and has not caught up with live subscribers yet.
+    pub(super) fn is_rewound(&self) -> bool {
+        Some(self.next) < self.served.end()
+    }
+
     pub(super) fn was_reported(&self, number: u64) -> bool {
         Some(number) < self.reported.end()
     }

@@ -97,13 +97,15 @@ fn a_skipped_message_that_is_gone_is_missed_only_by_the_readers_of_the_log() {
     simulate(async |mut world| {
         let author = world.peer().await.join(&Ticket::random()).await;
         let machine = Machine::new(&mut world);
-        let phone = machine.start().await.meet_with(&author, with_options(SMALL_LOG)).await;
+        let options = with_options(&format!("{SMALL_LOG},delivery.log_age=20s"));
+        let phone = machine.start().await.meet_with(&author, options).await;
         let (mut live, mut logged) = (phone.topic.subscribe(), phone.subscribe_after(0).await);
         sleep(seconds(10.0)).await;
         set_full(&machine, true);
         author.publish(numbered(0..100, SIZE)).await;
         receives_in_order(&mut live, 0..100).await;
         author.exit().await;
+        sleep(seconds(60.0)).await;
 
         set_full(&machine, false);
         let mut stored = 0;
@@ -115,7 +117,9 @@ fn a_skipped_message_that_is_gone_is_missed_only_by_the_readers_of_the_log() {
             }
             stored += 1;
         };
-        assert_eq!(u64::from(stored) + count, 100);
+        // Memory keeps a session's last message for longer.
+        assert_eq!(u64::from(stored) + count, 99);
+        receives_in_order(&mut logged, 99..100).await;
         receives_no_more(&mut live).await;
     });
 }
@@ -141,5 +145,45 @@ fn a_full_reader_downloads_no_message_twice_and_completes_no_sync() {
         set_full(&machine, false);
         assert!(sync(&author).await);
         assert_eq!(machine.durable(&author.ticket()).await, Vec::from_iter(0..100));
+    });
+}
+
+#[test]
+fn after_a_short_outage_the_log_takes_the_skipped_messages_from_memory() {
+    simulate(async |mut world| {
+        for (count, size) in [(100, SIZE), (600, 3000)] {
+            let author = world.peer().await.join(&Ticket::random()).await;
+            let machine = Machine::new(&mut world);
+            let phone = machine.start().await.meet_with(&author, with_options(SMALL_LOG)).await;
+            let (mut live, mut logged) = (phone.topic.subscribe(), phone.subscribe_after(0).await);
+            sleep(seconds(10.0)).await;
+            set_full(&machine, true);
+            author.publish(numbered(0..count, size)).await;
+            receives_in_order(&mut live, 0..count).await;
+            author.exit().await;
+
+            set_full(&machine, false);
+            receives_in_order(&mut logged, 0..count).await;
+            receives_no_more(&mut live).await;
+        }
+    });
+}
+
+#[test]
+fn a_full_reader_does_not_slow_an_author_down() {
+    simulate(async |mut world| {
+        // The author retains 8 MiB, and publishes 12 MB.
+        let options = with_options("delivery.max_payload=300KiB");
+        let author = world.peer().await.join_with(&Ticket::random(), options).await;
+        let machine = Machine::new(&mut world);
+        let phone = machine.start().await.meet_with(&author, with_options(SMALL_LOG)).await;
+        let mut live = phone.topic.subscribe();
+        sleep(seconds(10.0)).await;
+        set_full(&machine, true);
+
+        for next in 0..48 {
+            assert_within(millis(author.publish(numbered(next..next + 1, 250_000))).await, 0..100);
+            receives_in_order(&mut live, next..next + 1).await;
+        }
     });
 }

@@ -70,3 +70,22 @@ fn a_new_log_waits_for_an_absent_author_whose_log_may_hold_the_messages() {
         assert_eq!(first, 0);
     });
 }
+
+#[test]
+fn a_new_log_waits_for_a_restarting_keeper_that_may_hold_the_messages() {
+    simulate(async |mut world| {
+        let author = Machine::new(&mut world).start().await;
+        let author = author.join_with(&Ticket::random(), with_options(SMALL_LOG)).await;
+        let machine = Machine::new(&mut world);
+        let keeper = machine.meet(&author).await;
+        publish_past_the_limit(&author).await;
+        keeper.exit().await;
+
+        let come_back = async {
+            sleep(seconds(30.0)).await;
+            machine.meet(&author).await
+        };
+        let ((first, _), _keeper) = tokio::join!(first_message(&mut world, &author), come_back);
+        assert_eq!(first, 0);
+    });
+}
