@@ -60,6 +60,8 @@ pub trait Host: Debug + Send + Sync {
     fn canonical(&self, path: &FilePath) -> PathBuf;
     /// Renames a file durably, and replaces `to`. Open files stay bound to their inodes.
     fn rename(&self, from: &FilePath, to: &FilePath) -> io::Result<()>;
+    /// Gives a file a second name durably.
+    fn hard_link(&self, original: &FilePath, link: &FilePath) -> io::Result<()>;
     /// The paths of the files in a folder.
     fn list(&self, folder: &FilePath) -> Vec<PathBuf>;
     /// How long the next piece of work on the disk takes.

@@ -59,6 +59,20 @@ struct Commits {
     has_origin: bool,
     /// Imported files, which are deleted after the next checkpoint.
     imported: Vec<PathBuf>,
+    /// The former and the present path of each side file of a moved database. The next checkpoint ends the need for the former one.
+    moved: Vec<(PathBuf, PathBuf)>,
+}
+
+impl Commits {
+    /// Deletes the files and names that only the state before the last checkpoint has needed.
+    fn remove_leftovers(&mut self) {
+        for path in self.imported.drain(..) {
+            disk::remove(&path);
+        }
+        for (former, present) in self.moved.drain(..) {
+            side_file::remove_former_name(&former, &present);
+        }
+    }
 }
 
 /// How a database goes on after its side files were read.
@@ -191,14 +205,17 @@ impl Database {
             }
         };
 
+        let mut moved = Vec::new();
         if let Some(former) = former {
+            moved.push((redo_path(&former), redo_path(path)));
             for (topic, id) in self.journal_ids()? {
-                if let Some(id) = id {
-                    fetch(&journal_path(&former, &topic), &journal_path(path, &topic), id, &self.file)?;
-                }
+                let Some(id) = id else { continue };
+                let (from, to) = (journal_path(&former, &topic), journal_path(path, &topic));
+                fetch(&from, &to, id, &self.file)?;
+                moved.push((from, to));
             }
         }
-        Ok(Commits { head, redo, is_behind, has_origin: origin.is_some(), imported })
+        Ok(Commits { head, redo, is_behind, has_origin: origin.is_some(), imported, moved })
     }
 
     /// The rows for a lost redo log, and for the side files of earlier releases. Those files are added to `imported`.
@@ -393,9 +410,7 @@ impl Database {
         if let Some(redo) = &mut commits.redo {
             redo.rewind();
         }
-        for path in commits.imported.drain(..) {
-            disk::remove(&path);
-        }
+        commits.remove_leftovers();
         Ok(value)
     }
 
@@ -460,6 +475,7 @@ impl Database {
             self.file.verify()?;
         }
 
+        commits.remove_leftovers();
         self.spare_foreign_redo(commits)?;
         for (topic, journal) in &journals {
             if let Salvage::Journal { expected: expected @ Some(_), file } = journal
@@ -470,7 +486,7 @@ impl Database {
         }
 
         let journals = topics.iter().map(|(topic, _)| journal_path(path, topic));
-        for path in commits.imported.drain(..).chain(journals).chain([redo_path(path)]) {
+        for path in journals.chain([redo_path(path)]) {
             disk::remove(&path);
         }
         Ok(())

@@ -184,15 +184,43 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a file a second name. FAT, Android and the simulation refuse that.
+/// Gives a file a second name, which survives a loss of power. FAT and Android refuse that.
 pub(crate) fn hard_link(original: &Path, link: &Path) -> io::Result<()> {
     #[cfg(feature = "simulation")]
-    if simulated().is_some() {
-        return Err(io::ErrorKind::Unsupported.into());
+    if let Some(host) = simulated() {
+        return host.hard_link(original, link);
     }
     fs::hard_link(original, link)?;
     changed(link);
+    #[cfg(unix)]
+    files::sync_directory(link).inspect_err(|_| remove(link))?;
     Ok(())
+}
+
+/// Whether two paths are hard links of one file. Two ways to a single name, as through a linked folder, are not.
+pub(crate) fn are_hard_links(one: &Path, other: &Path) -> bool {
+    let is_same_file = matches!((identity(one), identity(other)), (Ok(Some(one)), Ok(Some(other))) if one == other);
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return is_same_file && canonical(one).ok() != canonical(other).ok();
+    }
+    is_same_file && link_count(one).is_ok_and(|count| count > 1)
+}
+
+#[cfg(unix)]
+fn link_count(path: &Path) -> io::Result<u64> {
+    use std::os::unix::fs::MetadataExt;
+    fs::metadata(path).map(|file| file.nlink())
+}
+
+#[cfg(windows)]
+fn link_count(path: &Path) -> io::Result<u64> {
+    Ok(winapi_util::file::information(winapi_util::Handle::from_path_any(path)?)?.number_of_links())
+}
+
+#[cfg(not(any(unix, windows)))]
+fn link_count(_: &Path) -> io::Result<u64> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Deletes a file whose content is stored elsewhere, so a leftover is harmless.

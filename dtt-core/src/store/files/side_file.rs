@@ -83,7 +83,10 @@ pub(crate) fn set_aside(path: &Path, content: &[u8]) -> io::Result<()> {
     disk::rename(path, &aside)
 }
 
-/// Moves the side file with this id from where the database was before, unless it is here already.
+/// Brings the side file with this id from where the database was before, unless it is here already.
+///
+/// The file keeps its former name too, if the file system has hard links. Until its next checkpoint, which a full disk can prevent, the
+/// database knows only the former place, and would look there after another move.
 pub(crate) fn fetch(from: &Path, to: &Path, id: FileId, check: &dyn DiskCheck) -> io::Result<()> {
     let here = read(to, check)?.unwrap_or_default();
     if frames::id_of(&here) == Some(id) || read(from, check)?.and_then(|it| frames::id_of(&it)) != Some(id) {
@@ -92,7 +95,15 @@ pub(crate) fn fetch(from: &Path, to: &Path, id: FileId, check: &dyn DiskCheck) -
     if is_foreign(&here, Some(id)) {
         set_aside(to, &here)?;
     }
-    disk::rename(from, to)
+    disk::remove(to);
+    disk::hard_link(from, to).or_else(|_| disk::rename(from, to))
+}
+
+/// Deletes the former name that [`fetch`] has left, in this process or an earlier one.
+pub(crate) fn remove_former_name(former: &Path, present: &Path) {
+    if disk::are_hard_links(former, present) {
+        disk::remove(former);
+    }
 }
 
 impl SideFile {

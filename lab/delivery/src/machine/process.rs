@@ -256,6 +256,15 @@ impl Host for Process {
         lock(&self.disk).rename(from, to)
     }
 
+    /// A rebuild is refused its link, as on FAT. It then has to copy the damaged file, which can fail in more ways.
+    fn hard_link(&self, original: &Path, link: &Path) -> io::Result<()> {
+        if link.to_string_lossy().contains(".damaged") {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        lock(&self.disk).hard_link(original, link);
+        Ok(())
+    }
+
     fn list(&self, folder: &Path) -> Vec<PathBuf> {
         lock(&self.disk).paths().filter(|path| path.parent() == Some(folder)).cloned().collect()
     }

@@ -23,6 +23,7 @@ mod joint_calls;
 mod machine;
 mod membership;
 mod messages;
+mod moved_logs;
 mod nat;
 mod partitions;
 mod payloads;
