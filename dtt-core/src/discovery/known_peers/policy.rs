@@ -79,10 +79,11 @@ impl Table {
         }
         wanted.sort_unstable();
 
-        // A contact that is needed again begins with a short delay.
+        // A contact that is needed again begins with a short delay. A leaf that has another host is a neighbor for a moment after each dial.
         for (id, entry) in &mut self.entries {
             let is_contact = entry.is_in_ticket || entry.kind == PeerKind::Keeper;
-            if is_contact && wanted.iter().all(|(.., other)| other != id) {
+            let is_leaf_neighbor = self.leaf_neighbors.contains(id);
+            if is_contact && !is_leaf_neighbor && wanted.iter().all(|(.., other)| other != id) {
                 entry.retry = None;
             }
         }

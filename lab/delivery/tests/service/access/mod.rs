@@ -2,6 +2,7 @@
 
 mod conflicts;
 mod history;
+mod leaves;
 mod names;
 pub(crate) mod scripted;
 mod storage;
