@@ -10,6 +10,7 @@ mod forgotten;
 mod full_disk;
 mod haves;
 mod releasing;
+mod reunion;
 
 use std::{
     collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque},
@@ -17,7 +18,7 @@ use std::{
     sync::Arc,
 };
 
-use self::forgotten::Horizon;
+use self::{forgotten::Horizon, reunion::Reunion};
 use super::{
     backlog::Backlog,
     io::{Output, Urgency},
@@ -110,6 +111,7 @@ pub(super) struct Index {
     pub(super) acknowledged: BTreeSet<SessionId>,
     pub(super) outputs: VecDeque<Output>,
     pub(super) forgotten: Option<Forgotten>,
+    pub(super) reunion: Reunion,
     /// When last nobody waited for more of the history.
     pub(super) history_unneeded_at: Millis,
     /// Whether the log takes nothing now: see `index/full_disk.rs`.
@@ -167,6 +169,7 @@ impl Index {
             acknowledged: BTreeSet::new(),
             outputs: VecDeque::new(),
             forgotten: None,
+            reunion: Reunion::default(),
             history_unneeded_at: Millis::MIN,
             skips_log: false,
             missed: 0,

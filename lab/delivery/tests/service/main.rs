@@ -16,6 +16,7 @@ mod entropy;
 mod file_systems;
 mod fleet;
 mod full_disk;
+mod gaps;
 mod history_pacing;
 mod joint_calls;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]

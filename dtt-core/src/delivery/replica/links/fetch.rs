@@ -6,6 +6,7 @@ use super::path::Path;
 use crate::{
     base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
     delivery::replica::order::ByStart,
+    wire::v2::replication::Have,
 };
 
 /// After so many fruitless requests in a row, a peer's offers no longer keep a gap open.
@@ -63,9 +64,26 @@ impl Fetch {
         self.strikes < MAX_STRIKES
     }
 
-    /// The peer has answered a new watch. Its strikes may be from an outage, so its next offer counts.
+    /// The peer's strikes may be from an outage, or from messages that it has got since. So its next offer counts.
     pub(crate) fn allow_another_try(&mut self) {
         self.strikes = self.strikes.min(MAX_STRIKES - 1);
+    }
+
+    /// Replaces the peer's offer of a session.
+    pub(crate) fn take_offer(&mut self, have: &Have) {
+        let offer = self.offers.entry(have.id).or_default();
+        let newly_held = have.held.without(&offer.held);
+        // The field `held` may be a superset, so the peer may have offered messages for which it was still waiting.
+        let newly_settled = Ranges::of(offer.settled.min(have.settled), have.settled);
+        let has_filled_hole = offer.held.end() > Some(offer.settled) && !have.held.within(&newly_settled).is_empty();
+
+        offer.failed = offer.failed.without(&newly_held).without(&newly_settled);
+        offer.held = have.held.clone();
+        offer.settled = have.settled;
+        offer.unlogged = have.trimmed.with(&have.declined);
+        if has_filled_hole {
+            self.allow_another_try();
+        }
     }
 
     pub(crate) fn is_backlogged(&self) -> bool {

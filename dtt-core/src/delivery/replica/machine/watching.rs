@@ -143,15 +143,14 @@ impl Replica {
 
         // The time of the newest session that the peer has dropped, if this node does not know that session.
         let forgotten = hello.forgotten.filter(|_| self.takes_messages());
+        let was_cut_off = forgotten.is_some_and(|(.., age)| self.index.reunion.report(self.now, age as Millis));
         let is_known = |id, end| self.index.sessions.get(&id).is_some_and(|it| it.has_ages_until(end));
         let forgotten = forgotten.filter(|(id, end, _)| !is_known(*id, *end));
         let forgotten = forgotten.map(|(id, _, age)| (id, self.now - age as Millis));
         let window = self.index.window;
         // This holds for a watch that has ended too, since its last Haves still enter the index.
-        if let Some((id, at)) = forgotten
-            && at > window.met.max(window.since)
-            && self.reported_lag.replace(id) != Some(id)
-        {
+        let is_new_lag = |(id, at)| at > window.met.max(window.since) && self.reported_lag.replace(id) != Some(id);
+        if forgotten.is_some_and(is_new_lag) || was_cut_off {
             self.index.outputs.push_back(Output::Lagged);
         }
 
@@ -225,13 +224,12 @@ impl Replica {
         let mut is_from_before_meeting = false;
         if let Some(link) = self.watched(task) {
             link.fetch.claims.insert(id);
-            let offer = link.fetch.offers.entry(id).or_default();
-            let newly_held = have.held.without(&offer.held);
-            offer.failed = offer.failed.without(&newly_held);
-            offer.held = have.held.clone();
-            offer.settled = have.settled;
-            offer.unlogged = have.trimmed.with(&have.declined);
+            link.fetch.take_offer(have);
             is_from_before_meeting = !link.is_reconciled();
+        }
+
+        if !is_from_before_meeting && !self.index.sessions.contains_key(&id) {
+            self.index.reunion.note_new_session(now, self.index.window.met, have);
         }
 
         self.is_mixed |= have.author_has_log == Some(false);
