@@ -41,7 +41,8 @@ impl Model<'_> {
         !self.scenario.has(Feature::WrongClock)
     }
 
-    /// The same for one message: whether its age may have passed through a reopened log with a wrong clock.
+    /// The same for one message: whether its age may have passed through a reopened log with a wrong clock. replication.md: "A node
+    /// without a log then gets those messages only from a member that has *measured* their age".
     pub(super) fn may_have_wrong_age(&self, id: &MessageId) -> bool {
         let processes = &self.trace.processes;
         let is_reopened = |process: usize| {
@@ -49,16 +50,28 @@ impl Model<'_> {
             is_restart && self.member(process).log.is_some()
         };
         let mut later = (0..processes.len()).filter(|it| processes[*it].started >= self.trace.published[id].began);
-        !self.are_clocks_right() && later.any(is_reopened)
+        !self.are_clocks_right() && later.any(is_reopened) || self.is_from_extension_with_wrong_clock(id)
+    }
+
+    /// logs.md counts a log as closed "while the node is suspended", so an app reopens its log to get its extension's message.
+    fn is_from_extension_with_wrong_clock(&self, id: &MessageId) -> bool {
+        let published = &self.trace.published[id];
+        let member = self.trace.processes[published.process].member;
+        let mut living = self.trace.living(published.at..published.at);
+        let has_app = living.any(|app| app < published.process && self.trace.processes[app].member == member);
+        has_app && self.sets_clock(member)
+    }
+
+    fn sets_clock(&self, member: usize) -> bool {
+        self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SetClock(who, _) if *who == member))
     }
 
     /// guarantees.md: "If an author loses its log, and the author's clock is also set back, members may sort the new session
     /// before older sessions."
     pub(super) fn may_be_numbered_too_low(&self, process: usize) -> bool {
         let member = self.trace.processes[process].member;
-        let sets_clock = |(_, step): &(Duration, Step)| matches!(step, Step::SetClock(who, _) if *who == member);
         let has_lost_log = self.incidents_until_open(process).any(|it| it.harm.is_to_whole_log());
-        has_lost_log && self.scenario.steps.iter().any(sets_clock)
+        has_lost_log && self.sets_clock(member)
     }
 
     /// guarantees.md: without `delivery.in_order`, "the node delivers each message as it arrives, in any order".
@@ -440,10 +453,7 @@ impl<'a> Model<'a> {
     /// The later write wins "if all writers of the key have had correct clocks".
     pub(super) fn have_writers_right_clocks(&self, key: &str) -> bool {
         let mut writes = self.trace.values.writes.iter().filter(|it| it.stamp.key == key);
-        writes.all(|write| {
-            let member = self.trace.processes[write.process].member;
-            !self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SetClock(who, _) if *who == member))
-        })
+        writes.all(|write| !self.sets_clock(self.trace.processes[write.process].member))
     }
 
     /// "Each remaining member takes the void values out of its table", and "If any member still has that earlier value, the key gets that

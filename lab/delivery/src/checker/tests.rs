@@ -166,6 +166,21 @@ fn an_old_message_is_excused_only_for_a_log_whose_source_cannot_reach_the_measur
 }
 
 #[test]
+fn an_extensions_message_may_look_old_only_if_its_own_machine_had_a_wrong_clock() {
+    let may_have_wrong_age = |publisher: usize, wrong_clock: usize| {
+        let mut run = Run::correct();
+        run.0.members[0].log = Some(Log::default());
+        run.0.steps.push((seconds(5), Step::SetClock(wrong_clock, -300)));
+        run.1.processes.push(Process { member: 0, started: seconds(9), ..Process::default() });
+        run.1.published.get_mut(&id(0)).unwrap().process = publisher;
+        super::model::Model::new(&run.0, &run.1, &run).may_have_wrong_age(&id(0))
+    };
+    assert!(may_have_wrong_age(2, 0));
+    assert!(!may_have_wrong_age(2, 1));
+    assert!(!may_have_wrong_age(0, 0));
+}
+
+#[test]
 fn a_subscriber_without_order_is_still_owed_each_message_once() {
     let violated = |numbers: &[u64]| {
         let mut run = Run::new(12, numbers.iter().copied().map(message));
