@@ -16,6 +16,13 @@ use crate::{
     values::ValueTrace,
 };
 
+/// replication.md: "The node keeps about 8 MiB of events ready in the subscriber's queue. For this limit, an event's size is the size of
+/// its content plus 512 bytes."
+pub(crate) const READ_AHEAD: usize = 8 << 20;
+const EVENT_OVERHEAD: usize = 512;
+/// What the queue may count for the changes of neighbors, which a subscriber's trace leaves out.
+const UNTRACED_EVENTS: usize = 64 * EVENT_OVERHEAD;
+
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     pub(crate) published: BTreeMap<MessageId, Published>,
@@ -332,6 +339,11 @@ pub(crate) enum Seen {
 }
 
 impl Seen {
+    /// The id, if it is a message.
+    pub(crate) fn message(&self) -> Option<&MessageId> {
+        if let Self::Message { id, .. } = self { Some(id) } else { None }
+    }
+
     /// Whether it reports this message as missed.
     pub(crate) fn names(&self, id: &MessageId) -> bool {
         let Self::Gap { author, session, numbers } = self else { return false };
@@ -382,6 +394,20 @@ impl Trace {
     /// The incidents that concern the messages in a member's log or its side files.
     pub(crate) fn harms(&self, member: usize) -> impl Iterator<Item = &Incident> {
         self.incidents.iter().filter(move |it| it.member == member && !matches!(it.harm, Harm::State | Harm::List))
+    }
+
+    /// The size of a message's content. If `post` has not returned the id, it is the size of the author's largest attempt.
+    pub(crate) fn size_of(&self, id: &MessageId) -> usize {
+        let attempted = || self.attempts.iter().filter(|it| it.author == id.author).map(|it| it.size).max();
+        self.published.get(id).map(|it| it.size).or_else(attempted).unwrap_or(0)
+    }
+
+    /// Whether these events of a process fill a subscriber's queue from the start of its `close` up to this time.
+    pub(crate) fn fills_queue_at_close(&self, process: usize, events: &[(Duration, Seen)], at: Duration) -> bool {
+        let Some(closing) = self.processes[process].closing else { return false };
+        let since_close = events.iter().filter(|(seen_at, _)| (closing..=at).contains(seen_at));
+        let sizes = since_close.map(|(_, seen)| seen.message().map_or(0, |id| self.size_of(id)) + EVENT_OVERHEAD);
+        sizes.sum::<usize>() + UNTRACED_EVENTS >= READ_AHEAD
     }
 
     /// Whether a process has lost its log's file while it ran.

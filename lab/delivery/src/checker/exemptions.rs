@@ -116,14 +116,16 @@ impl Model<'_> {
         has_harmed_side_file || has_foreign_side_file
     }
 
-    /// replication.md lets `close` report the unread rest of a history as `Lagged`.
+    /// delivery.md: "When a topic with a log closes, only 8 MiB of an unread history stay readable. The subscriber gets `Lagged` in place of
+    /// the rest."
     pub(super) fn closes_during_history(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let own = &self.trace.processes[subscriber.process];
         let member = self.member(subscriber.process);
         let Some(closing) = own.closing.filter(|closing| *closing <= at) else { return false };
         let has_history = member.log.is_some() && (member.wants_history || member.history_age.is_some());
         let has_ended = own.plain.iter().any(|(at, seen)| *at < closing && matches!(seen, Seen::HistoryEnd));
-        !subscriber.has_cursor && has_history && !has_ended
+        let has_read_full_queue = || self.trace.fills_queue_at_close(subscriber.process, &own.plain, at);
+        !subscriber.has_cursor && has_history && !has_ended && has_read_full_queue()
     }
 
     /// logs.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".

@@ -452,6 +452,35 @@ fn an_idle_topic_may_renew_its_watches_only_after_a_clock_was_far_off() {
 }
 
 #[test]
+fn a_wrong_clock_excuses_only_the_watches_of_its_member_and_only_for_a_minute() {
+    let violated = |member, corrected_at: u64| {
+        let mut run = Run::correct().with(|trace| trace.samples[100].traffic.replication = 200);
+        run.0.members.push(Member::default());
+        run.0.steps.push((seconds(1), Step::SetClock(member, 901)));
+        run.0.steps.push((seconds(corrected_at - 1), Step::SetClock(member, 0)));
+        run.0.steps.push((seconds(20), Step::Start(member)));
+        run.violated()
+    };
+    assert_eq!(violated(0, 40), NONE);
+    assert_eq!(violated(0, 5), ["traffic"]);
+    assert_eq!(violated(2, 40), ["traffic"]);
+}
+
+#[test]
+fn close_may_report_the_rest_of_a_history_only_after_8_mib() {
+    let violated = |size| {
+        let mut run = Run::new(12, [message(0), message(1), Seen::Overflow]).with_keeper();
+        run.0.members[1].wants_history = true;
+        run.0.members[1].max_payload = size;
+        run.1.processes[1].closing = Some(seconds(11));
+        run.1.published.values_mut().for_each(|it| it.size = size);
+        run.violated()
+    };
+    assert_eq!(violated(4 << 20), NONE);
+    assert_eq!(violated(3 << 20), ["guarantee 3"]);
+}
+
+#[test]
 fn a_deleted_log_confirms_nothing_more_and_withdraws_the_rest() {
     let violated = |deleted, stores, end| {
         let run = Run::correct().with_keeper().with_incident(deleted, Harm::Replaced, Some(1));

@@ -106,6 +106,11 @@ impl<'a> Facts<'a> {
         message.size <= options.max_payload && !may_be_full && !may_have_expired
     }
 
+    /// The most bytes that a log or a subscriber's queue counts for these messages.
+    pub(super) fn counted_bytes<'i>(&self, ids: impl IntoIterator<Item = &'i MessageId>) -> usize {
+        ids.into_iter().map(|id| self.trace.size_of(id) + OVERHEAD).sum()
+    }
+
     fn published_bytes(&self, at: Duration) -> usize {
         let published = self.trace.published.values().filter(|it| it.began <= at).map(|it| it.size);
         let attempted = self.trace.attempts.iter().map(|it| it.size);

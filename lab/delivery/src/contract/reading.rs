@@ -72,9 +72,9 @@ pub(super) fn lost_in_sleep(facts: &Facts<'_>, process: usize) -> Option<String>
     let awake_until = last_awake.at.checked_sub(Duration::from_nanos(1)).filter(|at| *at > history.connected)?;
     let source = history.source(awake_until)?;
 
-    // `close` may report the unread rest as `Lagged`, and a killed program reads no further. Neither excuses `Missed`.
+    // After 8 MiB, `close` may report the unread rest as `Lagged`, and a killed program reads no further. Neither excuses `Missed`.
     let is_report_of_close = |(at, seen): &(Duration, Seen)| {
-        matches!(seen, Seen::Lagged | Seen::Overflow) && own.closing.is_some_and(|closing| closing <= *at)
+        matches!(seen, Seen::Lagged | Seen::Overflow) && facts.trace.fills_queue_at_close(process, history.events, *at)
     };
     let lived_until = own.killed.unwrap_or(facts.trace.samples.last()?.at);
     let is_cut_short = lived_until < history.end || history.events.iter().any(is_report_of_close);

@@ -90,6 +90,22 @@ impl Run {
         self
     }
 
+    /// The sensor asks for the history, and reads it slowly.
+    fn with_slow_reader(mut self) -> Self {
+        self.scenario.members[SENSOR].wants_history = true;
+        self.scenario.members[SENSOR].steady_pace = Some(seconds(1));
+        self
+    }
+
+    /// Adds an earlier message that no disk has. Returns the event that delivers it.
+    fn add_message(&mut self, size: usize) -> Seen {
+        let id = MessageId::new(key(8), 1, 0);
+        let published = Published { process: GONE, size, ..self.trace.published[&reading()] };
+        self.trace.published.insert(id, published);
+        self.scenario.members[SENSOR].max_payload = size;
+        Seen::Message { id, hash: blake3::hash(b""), late: false, from: key(KEEPER) }
+    }
+
     fn broken_rule(&self) -> Option<u8> {
         let violations = super::check(&self.scenario, &self.trace, self);
         assert!(violations.len() <= 1, "{violations:?}");
@@ -150,6 +166,35 @@ fn no_call_waits_long_beside_a_working_keeper() {
 }
 
 #[test]
+fn sync_may_wait_for_a_reader_only_with_an_unread_history_and_a_nearly_full_log() {
+    let syncing = |stored_mib: usize, events: Vec<Seen>| {
+        let mut run = Run::new(&[KEEPER, SENSOR]).calling(OperationKind::Sync, 18).with_slow_reader();
+        run.scenario.members[SENSOR].log = Some(Log { size: Some(32 << 20), ..Log::default() });
+        run.scenario.members.iter_mut().for_each(|member| member.max_payload = 32 << 20);
+        run.trace.published.get_mut(&reading()).unwrap().size = stored_mib << 20;
+        run.trace.processes[SENSOR].steady = events.into_iter().map(|seen| (seconds(30), seen)).collect();
+        run.broken_rule()
+    };
+    assert_eq!(syncing(28, Vec::new()), None);
+    assert_eq!(syncing(26, Vec::new()), Some(3));
+
+    let message = Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER) };
+    assert_eq!(syncing(28, vec![message]), Some(3));
+}
+
+#[test]
+fn sync_may_wait_for_a_reader_without_a_log_only_if_the_history_fills_its_queue() {
+    for (unread_mib, rule) in [(8, None), (6, Some(3))] {
+        let mut run = Run::new(&[KEEPER]).calling(OperationKind::Sync, 18).with_slow_reader();
+        run.scenario.members[SENSOR].log = None;
+        run.scenario.members.iter_mut().for_each(|member| member.max_payload = 8 << 20);
+        let message = run.trace.published.get_mut(&reading()).unwrap();
+        (message.process, message.size) = (KEEPER, unread_mib << 20);
+        assert_eq!(run.broken_rule(), rule);
+    }
+}
+
+#[test]
 fn a_filtered_leaf_proves_no_absence_while_a_named_member_is_silent() {
     let mut run = Run::new(&[]).calling(OperationKind::Values, 1);
     let occasion = Occasion::Values(seconds(40));
@@ -204,35 +249,33 @@ fn no_report_stands_for_a_message_of_the_history_that_a_neighbor_has() {
     let message =
         Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER), is_fetched: false };
     for (holder, seen, rule) in [(KEEPER, message, None), (KEEPER, Seen::Lagged, Some(6)), (GONE, Seen::Lagged, None)] {
-        let mut run = Run::new(&[holder]);
-        run.scenario.members[SENSOR].wants_history = true;
-        run.scenario.members[SENSOR].steady_pace = Some(seconds(1));
+        let mut run = Run::new(&[holder]).with_slow_reader();
         run.trace.processes[SENSOR].steady = vec![(seconds(21), seen), (seconds(22), Seen::HistoryEnd)];
         assert_eq!(run.broken_rule(), rule);
     }
 }
 
 #[test]
-fn a_sleeping_reader_gets_what_its_log_has_unless_close_reports_the_rest() {
-    let sleeping = |holders: &[usize], seen: &Seen, closing: Option<u64>| {
-        let mut run = Run::new(holders);
-        run.scenario.members[SENSOR].wants_history = true;
-        run.scenario.members[SENSOR].steady_pace = Some(seconds(1));
+fn a_sleeping_reader_gets_what_its_log_has_unless_close_reports_the_rest_after_8_mib() {
+    let sleeping = |holders: &[usize], seen: &Seen, closing: Option<u64>, readable_mib: usize| {
+        let mut run = Run::new(holders).with_slow_reader();
+        let readable = run.add_message(readable_mib << 20);
         for sample in &mut run.trace.samples[30..] {
             sample.components.remove(&SENSOR);
             sample.neighbors.clear();
         }
         run.trace.processes[SENSOR].closing = closing.map(seconds);
-        run.trace.processes[SENSOR].steady =
-            vec![(seconds(35), seen.clone()), (seconds(36), Seen::Lagged), (seconds(37), Seen::HistoryEnd)];
+        let events = [readable, seen.clone(), Seen::Lagged, Seen::HistoryEnd];
+        run.trace.processes[SENSOR].steady = (34..).map(seconds).zip(events).collect();
         run.broken_rule()
     };
     let missed = Seen::Gap { author: reading().author, session: 1, numbers: 0..1 };
-    assert_eq!(sleeping(&[KEEPER], &missed, None), None);
-    assert_eq!(sleeping(&[KEEPER, SENSOR], &missed, None), Some(6));
-    assert_eq!(sleeping(&[KEEPER, SENSOR], &missed, Some(32)), Some(6));
-    assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, None), Some(6));
-    assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, Some(32)), None);
+    assert_eq!(sleeping(&[KEEPER], &missed, None, 8), None);
+    assert_eq!(sleeping(&[KEEPER, SENSOR], &missed, None, 8), Some(6));
+    assert_eq!(sleeping(&[KEEPER, SENSOR], &missed, Some(32), 8), Some(6));
+    assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, None, 8), Some(6));
+    assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, Some(32), 8), None);
+    assert_eq!(sleeping(&[KEEPER, SENSOR], &Seen::Lagged, Some(32), 7), Some(6));
 }
 
 #[test]

@@ -5,11 +5,15 @@ use std::{ops::Range, time::Duration};
 use dtt_core::MessageId;
 
 use super::facts::{Facts, INTRODUCTION};
-use crate::trace::{Operation, OperationKind};
+use crate::trace::{Operation, OperationKind, READ_AHEAD, Seen};
 
 const MAX_DELAY: Duration = Duration::from_secs(15);
 /// What a call takes anyway, for its round trips and flushes.
 const OWN_WORK: Duration = Duration::from_secs(2);
+/// replication.md: a request for a history "waits until the slowest subscriber has 1 MiB of room".
+const MIN_ROOM: usize = 1 << 20;
+/// Rule 6 covers a subscriber "that takes an event at least every 5 s".
+const SLOWEST_PACE: Duration = Duration::from_secs(5);
 
 /// "No other keeper that is down, full or gone for good delays `confirm(stores=1)`, `sync` or `values` by more than 15 s."
 pub(super) fn delayed(facts: &Facts<'_>, call: &Operation) -> Option<String> {
@@ -35,10 +39,46 @@ pub(super) fn delayed(facts: &Facts<'_>, call: &Operation) -> Option<String> {
 fn has_other_cause(facts: &Facts<'_>, call: &Operation, time: &Range<Duration>) -> bool {
     let mut stopped = facts.trace.during(time.clone()).iter().flat_map(|sample| &sample.stopped);
     let has_other_topics = call.kind == OperationKind::Sync && facts.scenario.topics > 1;
-    let has_slow_reader = call.kind == OperationKind::Sync && facts.options(call.process).steady_pace.is_some();
-    let lacks_room = |id: &MessageId| !facts.has_room(facts.machine(call.process), id, time.end);
-    let awaits_reader = has_slow_reader && facts.trace.published.keys().any(lacks_room);
+    let awaits_reader = call.kind == OperationKind::Sync && is_paced_by_reader(facts, call.process, time);
     has_other_topics || awaits_reader || stopped.any(|other| !facts.options(*other).is_keeper())
+}
+
+/// Whether a node may fetch its history "only as fast as the subscriber reads". That quotation and those below are from replication.md.
+fn is_paced_by_reader(facts: &Facts<'_>, process: usize, time: &Range<Duration>) -> bool {
+    let unread = unread_history(facts, process, time.start);
+    if unread.is_empty() {
+        return false;
+    }
+
+    // "A node without a log stops fetching when the queue of its slowest subscriber holds 8 MiB".
+    let Some(log) = facts.options(process).log else {
+        return facts.counted_bytes(&unread) + MIN_ROOM > READ_AHEAD;
+    };
+
+    // "The last eighth of `log.size`, at most, is a reserve."
+    let stored_bytes = || facts.counted_bytes(facts.disks.log(facts.machine(process), time.end).iter());
+    let is_nearly_full = log.size.is_some_and(|size| stored_bytes() + MIN_ROOM > size - size / 8);
+
+    // The log has no room "if a message of the history may expire within 5 s per unread event".
+    let read_by = time.end + SLOWEST_PACE * unread.len() as u32;
+    let may_expire = log.keep.is_some_and(|keep| facts.trace.processes[process].started + keep <= read_by);
+    is_nearly_full || may_expire
+}
+
+/// The messages from before its start that a slow reader has asked for, and has not come to by this time.
+fn unread_history(facts: &Facts<'_>, process: usize, at: Duration) -> Vec<MessageId> {
+    let own = &facts.trace.processes[process];
+    let options = facts.options(process);
+    let events = || own.steady.iter().filter(|(seen_at, _)| *seen_at <= at).map(|(_, seen)| seen);
+    let has_ended = events().any(|seen| matches!(seen, Seen::HistoryEnd));
+    if options.steady_pace.is_none() || !options.wants_history || has_ended {
+        return Vec::new();
+    }
+
+    let is_read = |id: &MessageId| events().any(|seen| seen.message() == Some(id) || seen.names(id));
+    let published = facts.trace.published.iter();
+    let history = published.filter(|(_, it)| it.began < own.started && it.size <= options.max_payload);
+    history.map(|(id, _)| *id).filter(|id| !is_read(id)).collect()
 }
 
 /// Whether a keeper has worked, and could be reached, ever since the caller learned of it. Otherwise the caller may be waiting to redial

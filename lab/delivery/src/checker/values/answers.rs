@@ -10,6 +10,7 @@ use crate::{
         model::{MOMENT, REACHABLE, before},
         progress::PROGRESS,
     },
+    redials::REUNION,
     trace::{Operation, OperationKind, Outcome},
     values::{Occasion, Reading},
 };
@@ -158,7 +159,8 @@ fn may_await_ticket_member(values: &Values<'_>, process: usize, end: Duration) -
     let are_all_filtered = neighbors.iter().all(|neighbor| model.member(*neighbor).has_filters());
 
     let has_answered = |member: usize| neighbors.iter().any(|neighbor| trace.processes[*neighbor].member == member);
-    let has_silent_member = model.scenario.ticket_members.iter().any(|member| *member != own && !has_answered(*member));
+    let is_silent = |member: usize| !has_answered(member) && !is_within_reach(values, process, member, end);
+    let has_silent_member = model.scenario.ticket_members.iter().any(|member| *member != own && is_silent(*member));
 
     let earlier_samples = trace.during(Duration::ZERO..end.saturating_sub(PROGRESS));
     let has_met = |other: usize| {
@@ -168,6 +170,19 @@ fn may_await_ticket_member(values: &Values<'_>, process: usize, end: Duration) -
     let has_caught_up = is_sound_keeper(values, process) && full_members.any(has_met);
 
     are_all_filtered && has_silent_member && !has_caught_up
+}
+
+/// Whether any dial of a process would have reached a member, for as long before this time as the process may take to redial it.
+fn is_within_reach(values: &Values<'_>, process: usize, member: usize, end: Duration) -> bool {
+    let (model, trace) = (values.model, values.model.trace);
+    let own = &trace.processes[process];
+    let time = end.saturating_sub(REUNION).max(own.started)..end;
+
+    let is_public = model.scenario.nats.get(member).is_none_or(Option::is_none);
+    let is_network_open = !trace.was_cut(time.clone()) && !trace.was_congested(time.clone());
+    let has_failed_dial = |other: usize| trace.failed_to_reach(other, time.clone()).any(|dialer| dialer == own.member);
+    let answers_dials = |other: usize| trace.was_sound(other, time.clone()) && !has_failed_dial(other);
+    is_public && is_network_open && model.processes_of(member).any(answers_dials)
 }
 
 fn is_sound_keeper(values: &Values<'_>, process: usize) -> bool {

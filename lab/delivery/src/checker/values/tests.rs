@@ -447,6 +447,26 @@ fn a_leaf_with_filters_is_a_source_for_a_keeper_and_none_for_a_member_that_await
 }
 
 #[test]
+fn values_may_wait_only_for_a_member_of_the_ticket_that_is_down_or_out_of_reach() {
+    let waiting = |running_since: usize| {
+        let timeout = Outcome::Failed(ErrorKind::Timeout);
+        let mut run = Run::written().leaf(&["slow/#"]).calls(OperationKind::Values, 20..40, timeout);
+        run.scenario.members.push(Member::default());
+        run.scenario.ticket_members = vec![2];
+        run.trace.processes.push(Process { member: 2, id: Some(key(2)), ..Process::default() });
+        for sample in &mut run.trace.samples[running_since..] {
+            sample.components.insert(2, 2);
+        }
+        run
+    };
+    assert_eq!(waiting(0).violated(), ["values progress"]);
+    assert_eq!(waiting(15).violated(), NONE);
+
+    let failure = Failure { machine: 0, peer: key(2), time: seconds(21)..seconds(31) };
+    assert_eq!(waiting(0).with(|run| run.trace.failures.push(failure)).violated(), NONE);
+}
+
+#[test]
 fn sync_refreshes_the_keys_that_a_leaf_has_written() {
     let overwritten = || Run::new().leaf(&[]).write(1, 10, Some(b"a")).sees(0, 11, 0).write(0, 20, Some(b"b"));
     let syncing = |write| overwritten().reads(1, 31, Occasion::Sync(seconds(30)), Some(write)).violated();
