@@ -71,7 +71,7 @@ fn older_list(model: &Model<'_>, process: usize) -> Option<String> {
     Some(format!("access 6: the list goes back from version {} to {}", pair[0].version, pair[1].version))
 }
 
-/// guarantees.md: "Restoring the owner from a backup can make an invitation usable again". security.md: "The owner's clock decides
+/// guarantees.md: "Restoring the owner from a backup can make an invitation usable again". threats.md: "The owner's clock decides
 /// when an invitation expires."
 fn invitation_reused(model: &Model<'_>, process: usize) -> Option<String> {
     let (invitation, _) = model.trace.invitation.as_ref().filter(|_| model.has_untouched_files(0))?;

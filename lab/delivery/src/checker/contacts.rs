@@ -1,5 +1,5 @@
 //! Whom an answer waits for although it is out of reach: named keepers, known keepers and the ticket's members. All quotations are from
-//! confirming.md and values.md.
+//! results.md and values.md.
 
 use std::{ops::Range, time::Duration};
 

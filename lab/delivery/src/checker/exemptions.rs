@@ -79,7 +79,7 @@ impl Model<'_> {
         self.member(process).is_unordered
     }
 
-    /// logs.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
+    /// damage.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
@@ -89,7 +89,7 @@ impl Model<'_> {
         self.trace.incidents.iter().any(|it| it.member == member && it.harm == Harm::List && it.at <= at)
     }
 
-    /// confirming.md: for `messages_lost`, "damage to the log has destroyed an unconfirmed value, or the index of an unconfirmed message".
+    /// results.md: for `messages_lost`, "damage to the log has destroyed an unconfirmed value, or the index of an unconfirmed message".
     pub(super) fn may_have_lost_unconfirmed(&self, process: usize) -> bool {
         let own = &self.trace.processes[process];
         let is_earlier = |other: usize| other != process && self.trace.processes[other].member == own.member;
@@ -130,7 +130,7 @@ impl Model<'_> {
 
     /// logs.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// errors.md has an error for "Both copies of the list in a `state_dir` are damaged". Without room for a rebuild,
-    /// by logs.md, "If the log is not open yet, and opening it requires the damaged part of the file, joining the topic fails".
+    /// by damage.md, "If the log is not open yet, and opening it requires the damaged part of the file, joining the topic fails".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_until_open(process).filter(|it| harms.contains(&it.harm)).count();
         let lacks_room =
@@ -140,7 +140,7 @@ impl Model<'_> {
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
 
-    /// logs.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
+    /// damage.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
     /// side file was replaced by an older copy of itself".
     pub(super) fn is_noticeable(&self, harm: Harm) -> bool {
         matches!(harm, Harm::SideFileGone | Harm::SideFileDamaged)
@@ -199,7 +199,7 @@ impl Model<'_> {
         self.trace.rebuilds.iter().any(|(who, at)| *who == member && Some(*at) > last_harm && *at <= time.start)
     }
 
-    /// logs.md: after a rebuild, the node "withdraws its confirmations of the lost messages".
+    /// damage.md: after a rebuild, the node "withdraws its confirmations of the lost messages".
     pub(super) fn has_withdrawn_lost(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let time = before(at, REACHABLE);
         let is_heard =
@@ -208,14 +208,14 @@ impl Model<'_> {
             && (is_heard || self.has_withdrawn(keeper, neighbor, at))
     }
 
-    /// logs.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise
+    /// damage.md: a node notices the loss of its log's file "at its next write to the log or call of `flush`, and otherwise
     /// within 30 s. It then withdraws its confirmations".
     fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let samples = self.trace.during(before(at, NOTICING + REACHABLE));
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
     }
 
-    /// security.md: "If a node loses its copy of the access list, the node forgets all removals".
+    /// threats.md: "If a node loses its copy of the access list, the node forgets all removals".
     pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
         let member = self.member(process);
         let loses_list = |harm: Harm| harm.is_to_whole_log() || harm == Harm::List;
@@ -248,7 +248,7 @@ impl Model<'_> {
         last == Some(Harm::Replaced) && !self.may_have_lost_index(process)
     }
 
-    /// logs.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
+    /// damage.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
     /// second time". That concerns messages that the log "had already trimmed or lost".
     pub(super) fn may_have_lost_index(&self, process: usize) -> bool {
         self.incidents_until_open(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
@@ -267,7 +267,7 @@ impl Model<'_> {
         first_beyond.map_or(Duration::MAX, |process| process.started.max(self.old_from(id)))
     }
 
-    /// From when on a message may look old enough to be forgotten. security.md: a liar can "Misstate ages".
+    /// From when on a message may look old enough to be forgotten. threats.md: a liar can "Misstate ages".
     fn old_from(&self, id: &MessageId) -> Duration {
         let began = self.trace.published[id].began;
         if self.may_have_wrong_age(id) || !self.are_correct() {
@@ -279,7 +279,7 @@ impl Model<'_> {
 
     /// guarantees.md: subscribers get `Lagged` if "a node is offline during an author's session", and "the neighbors forget that
     /// session".
-    /// events.md: the same if the log has "forgotten its oldest sessions, and another member offers a message that is as old as those
+    /// results.md: the same if the log has "forgotten its oldest sessions, and another member offers a message that is as old as those
     /// sessions".
     fn may_have_forgotten_any(&self, at: Duration) -> bool {
         self.trace.published.keys().any(|id| self.remembered_until(id) <= at)
@@ -305,14 +305,14 @@ impl Model<'_> {
             && self.may_forget_trimmed(member, at)
     }
 
-    /// confirming.md: "A paused node does not dial any member", so it cannot find out that a listed keeper is gone.
+    /// results.md: "A paused node does not dial any member", so it cannot find out that a listed keeper is gone.
     pub(super) fn may_await_resume(&self, process: usize, keeper: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;
         let is_paused = |sample: &Sample| sample.paused_neighbors.iter().any(|(paused, _)| *paused == process);
         trace.processes[keeper].id != trace.processes[process].id && trace.during(time).iter().any(is_paused)
     }
 
-    /// events.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`".
+    /// results.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`".
     /// confirming.md: `sync` is false if "the only keeper went away before it had said what it holds".
     pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, time) = (self.trace, time.start.saturating_sub(IDLE_TIMEOUT)..time.end);
@@ -328,9 +328,9 @@ impl Model<'_> {
     }
 
     /// The cases above, and files.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
-    /// came after the subscriber's cursor." events.md: the same if the node missed sessions, and "the other members had forgotten those
+    /// came after the subscriber's cursor." results.md: the same if the node missed sessions, and "the other members had forgotten those
     /// sessions".
-    /// logs.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
+    /// damage.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let member = self.trace.processes[subscriber.process].member;
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(member, id, at);
@@ -343,7 +343,7 @@ impl Model<'_> {
     }
 
     /// Whether a `Lagged` at this time may stand for a message although a reachable member holds it: the message itself was trimmed, lost
-    /// or forgotten. After an unknown cursor, by events.md, the subscriber can "Expect to get all messages in the log again".
+    /// or forgotten. After an unknown cursor, by results.md, the subscriber can "Expect to get all messages in the log again".
     pub(super) fn may_lag_for(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
         let processes = &self.trace.processes;
         let member = processes[subscriber.process].member;
@@ -377,7 +377,7 @@ impl Model<'_> {
         events.windows(2).any(is_last) && self.may_have_lost_keeper(subscriber.process, own.started..at)
     }
 
-    /// Whether a process had an open connection to another one at some point of this time. confirming.md: "That many keepers are connected
+    /// Whether a process had an open connection to another one at some point of this time. results.md: "That many keepers are connected
     /// now". The simulated network closes a connection that is silent for 15 s.
     pub(super) fn may_seem_connected(&self, process: usize, other: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;
@@ -391,7 +391,7 @@ impl Model<'_> {
         contacts.any(|it| both_lived.contains(&it.open.start) && since <= it.open.end)
     }
 
-    /// confirming.md, on a keeper that seems to be gone: "The node dials such a keeper too, but the call waits only 1 s".
+    /// results.md, on a keeper that seems to be gone: "The node dials such a keeper too, but the call waits only 1 s".
     pub(super) fn has_nobody_missed(&self, keeper: usize, at: Duration) -> bool {
         let own = &self.trace.processes[keeper];
         let since = own.joined.unwrap_or(own.started) + MOMENT;
@@ -440,7 +440,7 @@ impl Model<'_> {
     }
 }
 
-/// Retained values. All quotations are from guarantees.md, confirming.md, limits.md and values.md.
+/// Retained values. All quotations are from guarantees.md, results.md, limits.md and values.md.
 impl<'a> Model<'a> {
     /// The guarantees of values "assume that no member lies", and "that all tables have room".
     pub(super) fn do_values_spread(&self) -> bool {

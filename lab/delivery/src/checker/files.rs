@@ -96,7 +96,7 @@ pub(super) fn is_reported(read: &[Seen], id: &MessageId) -> bool {
     read.iter().any(|seen| matches!(seen, Seen::Lagged) || seen.names(id))
 }
 
-/// logs.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
+/// damage.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
 /// for those messages, and continues with the next ones." The exceptions concern logs that trim.
 fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];

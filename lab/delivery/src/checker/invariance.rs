@@ -22,7 +22,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
     let (answers, log) = (process.last.as_ref().filter(|_| reader.has_cursor)?, model.member(reader.process).log?);
     let (member, end) = (process.member, trace.samples.last()?.at);
     let retained: BTreeSet<MessageId> = ids(&answers.stored).collect();
-    // security.md: a liar can misstate ages, so "that a full log trims a message before older ones".
+    // threats.md: a liar can misstate ages, so "that a full log trims a message before older ones".
     let may_trim_any =
         !model.are_correct() && log.size.is_some() && model.trimmable[member].values().any(|at| *at <= end);
     let may_be_gone = |id: &MessageId| !model.is_intact(member) || model.may_have_trimmed(member, id, end);

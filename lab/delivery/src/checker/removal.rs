@@ -52,7 +52,7 @@ fn has_known(model: &Model<'_>, key: EndpointId, time: Range<Duration>) -> bool 
     senders.peek().is_some() && senders.all(|it| it.knows_removal.is_some_and(|since| since < time.start))
 }
 
-/// security.md: "Until the owner has collected, the removed member can publish to a keeper that has not yet heard of the removal".
+/// threats.md: "Until the owner has collected, the removed member can publish to a keeper that has not yet heard of the removal".
 fn is_after_manifest(model: &Model<'_>, removal: &Removal, at: Duration) -> bool {
     let has_collected = removal.report.as_ref().is_some_and(|(ended, report)| !report.is_pending && *ended < at);
     (removal.history == KeptHistory::OwnerOnly || has_collected) && model.has_untouched_files(0)

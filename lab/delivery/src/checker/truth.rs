@@ -152,7 +152,7 @@ fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
         .or_else(|| unfetched(model, call))
 }
 
-/// confirming.md: a topic that has closed by itself gives `topic_closed` once, but "While the node has no open topic, every call gives
+/// results.md: a topic that has closed by itself gives `topic_closed` once, but "While the node has no open topic, every call gives
 /// `topic_closed`".
 fn unreported_removal(model: &Model<'_>, call: &Operation) -> Option<String> {
     let since = model.trace.processes[call.process].knows_removal?;
@@ -173,7 +173,7 @@ fn not_at_named_keeper(model: &Model<'_>, call: &Operation, id: &MessageId) -> O
     violation(7, id, "is at no named keeper after sync")
 }
 
-/// confirming.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds if "The node knows of a keeper that has
+/// results.md: with `log.outbox` or `delivery.keepers`, `sync` waits for a message that the log holds if "The node knows of a keeper that has
 /// not declined the message", or if the ticket "lists members to contact, and none of those members has answered yet".
 fn loss_of_logged(model: &Model<'_>, call: &Operation) -> Option<String> {
     let own = &model.trace.processes[call.process];
