@@ -457,8 +457,9 @@ func WithDeliverySlowMembers(value SlowMembers) TopicOption {
 }
 
 // WithDeliveryBatchSignatures sets the option `delivery.batch_signatures`. Whether small messages that are queued
-// together share one signature, which makes bursts several times faster. It adds no delay. An author with a log signs
-// each message anyway. Default: false.
+// together share one signature, which makes bursts several times faster. It adds no delay. With a log, only broadcasts
+// that are pending together share one. Such messages are up to 193 bytes larger, so they slow a weak link, and a log
+// holds fewer. Versions 0.1.0-4 and earlier cannot read them. Default: false.
 func WithDeliveryBatchSignatures(value bool) TopicOption {
 	return setting{"delivery.batch_signatures", strconv.FormatBool(value)}.ofTopic()
 }
@@ -470,7 +471,8 @@ func WithLogPath(value string) TopicOption { return setting{"log.path", value}.o
 
 // WithLogReader sets the option `log.reader`. The name of a reader whose position the log saves: 1 to 64 ASCII letters,
 // digits, `-`, `_` and `.`. Subscribers then read the log after the cursor of that reader's last `commit`, including
-// this node's own messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+// this node's own messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1
+// to 64. Since 0.1.12.
 func WithLogReader(value string) TopicOption { return setting{"log.reader", value}.ofTopic() }
 
 // WithLogKeep sets the option `log.keep`. The retention time, counted from when a message was stored. Downtime counts

@@ -813,7 +813,9 @@ public:
     // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.
     config &delivery_slow_members(const std::string &value) { return set("delivery.slow_members", value); }
     // Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    // It adds no delay. An author with a log signs each message anyway. Default: false.
+    // It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+    // bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
+    // Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
@@ -821,7 +823,8 @@ public:
     config &log_path(const std::string &value) { return set("log.path", value); }
     // The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
     // Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
-    // messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+    // messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
+    // Since 0.1.12.
     config &log_reader(const std::string &value) { return set("log.reader", value); }
     // The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     // member. Default: 90d. Limits: 1s to 36500d.

@@ -184,7 +184,9 @@ export interface DeliveryOptions {
   slowMembers?: 'wait' | 'skip';
   /**
    * Whether small messages that are queued together share one signature, which makes bursts several times faster. It
-   * adds no delay. An author with a log signs each message anyway. Default: false.
+   * adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193 bytes
+   * larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them. Default:
+   * false.
    */
   batchSignatures?: boolean;
   /**
@@ -227,7 +229,7 @@ export interface LogOptions {
   /**
    * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`. Subscribers
    * then read the log after the cursor of that reader's last `commit`, including this node's own messages. It needs a
-   * log. By default, there is no reader. Limits: 1 to 64.
+   * log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
    */
   reader?: string;
 }

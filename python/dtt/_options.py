@@ -167,7 +167,8 @@ class DeliveryConfig(Options, prefix="delivery."):
     ``skip`` them, which the neighbor reports as missed."""
     batch_signatures: bool = False
     """Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    It adds no delay. An author with a log signs each message anyway."""
+    It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+    bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them."""
     keepers: Sequence[str] = ()
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
     until one of these keepers has answered, and ``sync`` until one has stored this node's messages and values.
@@ -198,7 +199,8 @@ class LogConfig(Options, prefix="log."):
     reader: str | None = None
     """The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, ``-``, ``_`` and ``.``.
     Subscribers then read the log after the cursor of that reader's last ``commit``, including this node's own
-    messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12."""
+    messages. It needs a log. By default, there is no reader, so the word ``default`` is no name. Limits: 1 to 64.
+    Since 0.1.12."""
 
 
 @dataclass(frozen=True)

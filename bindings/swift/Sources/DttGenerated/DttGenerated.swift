@@ -5173,7 +5173,9 @@ public struct DeliveryConfig: Equatable, Hashable {
     public var slowMembers: SlowMembers?
     /**
      * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-     * It adds no delay. An author with a log signs each message anyway. Default: false.
+     * It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+     * bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
+     * Default: false.
      */
     public var batchSignatures: Bool?
     /**
@@ -5227,7 +5229,9 @@ public struct DeliveryConfig: Equatable, Hashable {
          */slowMembers: SlowMembers? = nil,
         /**
          * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-         * It adds no delay. An author with a log signs each message anyway. Default: false.
+         * It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+         * bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
+         * Default: false.
          */batchSignatures: Bool? = nil,
         /**
          * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
@@ -5712,7 +5716,8 @@ public struct LogConfig: Equatable, Hashable {
     /**
      * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
      * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
-     * messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+     * messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
+     * Since 0.1.12.
      */
     public var reader: String?
 
@@ -5744,7 +5749,8 @@ public struct LogConfig: Equatable, Hashable {
         /**
          * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
          * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
-         * messages. It needs a log. By default, there is no reader. Limits: 1 to 64. Since 0.1.12.
+         * messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
+         * Since 0.1.12.
          */reader: String? = nil) {
         self.path = path
         self.keep = keep
