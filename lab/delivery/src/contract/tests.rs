@@ -103,7 +103,7 @@ impl Run {
         let published = Published { process: GONE, size, ..self.trace.published[&reading()] };
         self.trace.published.insert(id, published);
         self.scenario.members[SENSOR].max_payload = size;
-        Seen::Message { id, hash: blake3::hash(b""), late: false, from: key(KEEPER) }
+        Seen::Message { id, hash: blake3::hash(b""), late: false, from: key(KEEPER), is_fetched: false }
     }
 
     fn broken_rule(&self) -> Option<u8> {
@@ -178,7 +178,8 @@ fn sync_may_wait_for_a_reader_only_with_an_unread_history_and_a_nearly_full_log(
     assert_eq!(syncing(28, Vec::new()), None);
     assert_eq!(syncing(26, Vec::new()), Some(3));
 
-    let message = Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER) };
+    let message =
+        Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(KEEPER), is_fetched: false };
     assert_eq!(syncing(28, vec![message]), Some(3));
 }
 
