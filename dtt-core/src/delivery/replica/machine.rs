@@ -397,7 +397,7 @@ impl Replica {
     pub(crate) fn log_changed(&mut self) {
         let Some(log) = &self.index.store.log else { return };
         let changes = log.take_changes();
-        self.follow_disk();
+        self.index.follow_disk(self.now);
         self.index.forget_written();
         self.advertise_stored(&changes.sessions);
         if let Some(offset) = self.confirmed_offset {
@@ -413,20 +413,11 @@ impl Replica {
         self.tell_caught_up();
     }
 
-    /// Notes whether the log takes messages. If it does again, the members are asked for what it has skipped.
-    fn follow_disk(&mut self) {
-        if self.index.follow_disk(self.now) {
-            self.awake_since = self.awake_since.max(self.now);
-            self.reconcile_again();
-            self.visit_keepers();
-        }
-    }
-
     // What is due
 
     pub(crate) fn run(&mut self) {
         let now = self.now;
-        self.follow_disk();
+        self.index.follow_disk(self.now);
         let is_blocked = self.is_paused || self.index.waits_for_disk();
         let has_stood_still = self.run_at.take().is_some_and(|at| now > at + ms(timers::MAX_TICK_DELAY));
         if is_blocked || has_stood_still {

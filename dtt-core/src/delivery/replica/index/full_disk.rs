@@ -15,19 +15,15 @@ impl Index {
         !self.skips_log && !self.store.has_capacity()
     }
 
-    /// Follows the state of the log. Returns true if the log has room again, and has messages to fetch.
-    pub(in crate::delivery::replica) fn follow_disk(&mut self, now: Millis) -> bool {
+    /// Notes whether the log takes messages.
+    pub(in crate::delivery::replica) fn follow_disk(&mut self, now: Millis) {
         let is_full = self.store.log.as_ref().is_some_and(|log| log.is_failing() && !log.has_capacity());
         let was_full = std::mem::replace(&mut self.skips_log, is_full);
-        if is_full && !was_full {
-            self.dirty.extend(self.active.iter().copied());
+        match (was_full, is_full) {
+            (false, true) => self.dirty.extend(self.active.iter().copied()),
+            (true, false) => self.return_to_log(now),
+            _ => {}
         }
-
-        let has_recovered = was_full && !is_full;
-        if has_recovered {
-            self.return_to_log(now);
-        }
-        has_recovered
     }
 
     /// Is called before a session moves on. While the log is skipped, the session waits for no message that only the log would take.
@@ -52,6 +48,10 @@ impl Index {
             }
 
             session.positions.rewind(first, &early);
+            // The waits for the skipped messages begin only now.
+            for (arrived_at, _) in session.waiting.values_mut() {
+                *arrived_at = now;
+            }
             session.active_at = now;
             session.stuck_since = None;
             rewound.push(*id);

@@ -36,7 +36,7 @@ impl Replica {
 
         self.load();
         self.evict();
-        self.follow_disk();
+        self.index.follow_disk(now);
         if verified.is_for_neighbors {
             return self.index.receive_direct(now, id, number, message.clone());
         }
