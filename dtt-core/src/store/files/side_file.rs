@@ -85,24 +85,40 @@ pub(crate) fn set_aside(path: &Path, content: &[u8]) -> io::Result<()> {
 
 /// Brings the side file with this id from where the database was before, unless it is here already.
 ///
-/// The file keeps its former name too, if the file system has hard links. Until its next checkpoint, which a full disk can prevent, the
-/// database knows only the former place, and would look there after another move.
+/// Until its next checkpoint, which a full disk can prevent, the database knows only the former place, and would look there after another
+/// move. So the file gets a second name in that place, if the file system has hard links.
 pub(crate) fn fetch(from: &Path, to: &Path, id: FileId, check: &dyn DiskCheck) -> io::Result<()> {
     let here = read(to, check)?.unwrap_or_default();
-    if frames::id_of(&here) == Some(id) || read(from, check)?.and_then(|it| frames::id_of(&it)) != Some(id) {
+    if frames::id_of(&here) == Some(id) {
         return Ok(());
     }
-    if is_foreign(&here, Some(id)) {
-        set_aside(to, &here)?;
+
+    let second_name = second_name(from);
+    for source in [from, &second_name] {
+        if read(source, check)?.and_then(|it| frames::id_of(&it)) != Some(id) {
+            continue;
+        }
+        if is_foreign(&here, Some(id)) {
+            set_aside(to, &here)?;
+        }
+        disk::rename(source, to)?;
+        // Without the link, only a second move on a full disk loses the file.
+        let _ = disk::hard_link(to, &second_name);
+        break;
     }
-    disk::remove(to);
-    disk::hard_link(from, to).or_else(|_| disk::rename(from, to))
+    Ok(())
 }
 
-/// Deletes the former name that [`fetch`] has left, in this process or an earlier one.
+/// It differs from the former name, or a new log in the former place would take the file for its own.
+fn second_name(former: &Path) -> PathBuf {
+    beside(former, ".moved")
+}
+
+/// Deletes the second name that [`fetch`] has left, in this process or an earlier one.
 pub(crate) fn remove_former_name(former: &Path, present: &Path) {
-    if disk::are_hard_links(former, present) {
-        disk::remove(former);
+    let second_name = second_name(former);
+    if disk::are_hard_links(&second_name, present) {
+        disk::remove(&second_name);
     }
 }
 

@@ -64,3 +64,19 @@ fn nothing_stays_at_the_former_place_once_the_disk_has_room() {
         assert_eq!(Vec::from_iter(lock(&machine.disk).paths().cloned()), [PathBuf::from("/second/log")]);
     });
 }
+
+#[test]
+fn a_new_log_in_the_former_place_leaves_the_moved_side_files_alone() {
+    simulate(async |mut world| {
+        let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
+        kill_on_full_disk(&machine, &ticket).await;
+        move_and_open(&machine, &ticket, "/first/log", "/second/log").await.kill();
+
+        lock(&machine.disk).is_full = false;
+        let newcomer = open(&machine, &ticket, "/first/log").await;
+        newcomer.publish(numbered(7..8, 100)).await;
+        assert_eq!(stored(&newcomer).await, [7]);
+        newcomer.exit().await;
+        assert_eq!(stored(&open(&machine, &ticket, "/second/log").await).await, [0, 1, 2]);
+    });
+}
