@@ -181,13 +181,14 @@ def test_contacts_that_lack_an_author_of_the_log(
         path.with_suffix(".lost").unlink(missing_ok=True)
 
 
-@pytest.mark.parametrize(("limit", "value"), [("SAMPLE_ENTRIES", 1), ("SAMPLE_BYTES", 1)])
-def test_another_log_is_a_loss_if_the_keeper_reads_only_a_part_of_it(
-    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, value: int
+@pytest.mark.parametrize("cursor", [saving.UNKNOWN_CURSOR, 0])
+@pytest.mark.parametrize("limit", ["SAMPLE_ENTRIES", "SAMPLE_BYTES"])
+def test_a_log_that_the_keeper_reads_only_in_part_is_a_loss_unless_it_was_new_at_a_crash(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, cursor: int
 ) -> None:
-    monkeypatch.setattr(stored, limit, value)
+    monkeypatch.setattr(stored, limit, 1)
     topic = shell.member(log=tmp_path / "log")
-    saved = Table({}, {}, saving.UNKNOWN_CURSOR)
+    saved = Table({}, {}, cursor)
     for is_known in True, False, True:
         with shell.member() as author:
             author.confirm(author.post(b"reading"), 1, PATIENCE)
@@ -199,7 +200,8 @@ def test_another_log_is_a_loss_if_the_keeper_reads_only_a_part_of_it(
     path.write_bytes(file.encode(saved, NOW))
     monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=mock.Mock(take_span=Span)))
     with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
-        assert "may not know a silent device" in str(contacts.members("ticket", Expected(), NOW).problem)
+        problem = str(contacts.members("ticket", Expected(), NOW).problem)
+        assert ("may not know a silent device" in problem) == (cursor != 0)
 
 
 def test_a_backup_in_place_of_a_new_keepers_log_is_a_loss(shell: Shell, tmp_path: Path) -> None:

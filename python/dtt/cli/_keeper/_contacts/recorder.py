@@ -125,7 +125,9 @@ class Recorder:
             explained = known | set(newest.authors) if saved_cursor == 0 else known
             unread_parts = (oldest.reached, before_newest), (newest.reached, end)
             has_unread = any(stored.has_messages_between(self.topic, *part) for part in unread_parts)
-            if has_unread or oldest.authors.keys() - explained:
+            # A new keeper that is killed in its first minute may have stored many messages.
+            is_other_log = saved_cursor != 0
+            if (is_other_log and has_unread) or oldest.authors.keys() - explained:
                 self._saver.note_loss()
 
         present = known | set(self.table.contacts(int(time.time())))
