@@ -813,7 +813,7 @@ public:
     // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.
     config &delivery_slow_members(const std::string &value) { return set("delivery.slow_members", value); }
     // Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    // It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+    // It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
     // bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
     // Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }

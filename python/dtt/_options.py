@@ -167,7 +167,7 @@ class DeliveryConfig(Options, prefix="delivery."):
     ``skip`` them, which the neighbor reports as missed."""
     batch_signatures: bool = False
     """Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+    It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
     bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them."""
     keepers: Sequence[str] = ()
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait

@@ -317,7 +317,7 @@ pub struct DeliveryConfig {
     #[uniffi(default = None)]
     pub slow_members: Option<SlowMembers>,
     /// Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    /// It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 193
+    /// It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
     /// bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
     /// Default: false.
     #[uniffi(default = None)]

@@ -196,6 +196,8 @@ impl Envelope {
     /// How many bytes a shared signature adds to an envelope, at most.
     #[cfg(feature = "net")]
     pub(crate) const MAX_PROOF: usize = merkle::MAX_DEPTH * size_of::<merkle::Hash>() + 1;
+    /// The messages that share one signature. The format allows twice as many, but their longer proofs would slow a weak link.
+    const MAX_BATCH: usize = 32;
 
     /// The envelopes of messages to the swarm, with as few signatures as possible. Each can be verified alone.
     #[cfg(feature = "net")]
@@ -207,7 +209,7 @@ impl Envelope {
         };
 
         let mut envelopes = Vec::with_capacity(messages.len());
-        for batch in messages.chunks(1 << merkle::MAX_DEPTH) {
+        for batch in messages.chunks(Self::MAX_BATCH) {
             if let [(head, payload)] = batch {
                 envelopes.push(Self::sign(topic, key, head, payload));
                 continue;
