@@ -84,7 +84,7 @@ pub struct Watch {
     pub wants_storing: bool,
     #[serde(deserialize_with = "trailing::or_default")]
     pub serial: Option<Serial>,
-    /// Asks for [`Update::Routes`].
+    /// Asks for [`Update::Routes`] and [`Update::Storing`].
     #[serde(deserialize_with = "trailing::or_default")]
     pub wants_routes: bool,
 }
@@ -144,7 +144,8 @@ pub enum Update {
     CaughtUp,
     /// The bytes of messages and payloads that the responder has received from anybody since the last such frame.
     Downloaded(u32),
-    /// Only 0.1.11 sends and reads this frame. It says whether the responder, a keeper, can store messages now.
+    /// False while the responder's disk is full and its log skips messages. A watch begins with true. A keeper that runs 0.1.11 sends this
+    /// for [`Watch::wants_storing`] instead, whenever it cannot store.
     Storing(bool),
     /// The late sessions that are on their way to the responder, and whether the responder asks the opener to send it no gossip. Each
     /// frame replaces the one before. A watch begins without routes, and with gossip.

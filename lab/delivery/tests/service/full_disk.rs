@@ -1,6 +1,6 @@
 //! A reader whose own disk is full. Its write buffer holds 16 MiB, or 1 MiB with a small log, so each scenario sends more than that.
 
-use dtt_core::{Event, Events, JoinOptions, Ticket};
+use dtt_core::{Event, Events, JoinOptions, SyncOutcome, Ticket};
 use tokio::time::{sleep, timeout};
 
 use crate::{machine::lock, script::*, world::*};
@@ -170,10 +170,10 @@ fn after_a_short_outage_the_log_takes_the_skipped_messages_from_memory() {
 }
 
 #[test]
-fn a_full_reader_does_not_slow_an_author_down() {
+fn an_author_waits_for_a_full_reader_only_once() {
     simulate(async |mut world| {
         // The author retains 8 MiB, and publishes 12 MB.
-        let options = with_options("delivery.max_payload=300KiB");
+        let options = with_options("delivery.max_payload=300KiB,timeouts.broadcast_timeout=60s");
         let author = world.peer().await.join_with(&Ticket::random(), options).await;
         let machine = Machine::new(&mut world);
         let phone = machine.start().await.meet_with(&author, with_options(SMALL_LOG)).await;
@@ -181,9 +181,30 @@ fn a_full_reader_does_not_slow_an_author_down() {
         sleep(seconds(10.0)).await;
         set_full(&machine, true);
 
+        let mut waited = 0;
         for next in 0..48 {
-            assert_within(millis(author.publish(numbered(next..next + 1, 250_000))).await, 0..100);
+            waited += millis(author.publish(numbered(next..next + 1, 250_000))).await;
             receives_in_order(&mut live, next..next + 1).await;
         }
+        assert_within(waited, 0..31_000);
+    });
+}
+
+#[test]
+fn the_sync_of_an_author_without_a_log_waits_for_a_full_keeper() {
+    simulate(async |mut world| {
+        let author = world.peer().await.join(&Ticket::random()).await;
+        let machine = Machine::new(&mut world);
+        let options = with_options(&format!("{SMALL_LOG},delivery.log_age=3s"));
+        let keeper = machine.start().await.meet_with(&author, options).await;
+        let _dashboard = world.peer().await.meet(&author).await;
+        sleep(seconds(10.0)).await;
+        set_full(&machine, true);
+        author.publish(numbered(0..100, SIZE)).await;
+        assert_eq!(sync_outcome(&author).await, SyncOutcome::TimedOut);
+
+        set_full(&machine, false);
+        assert!(sync(&author).await);
+        assert_eq!(machine.durable(&keeper.ticket()).await, Vec::from_iter(0..100));
     });
 }

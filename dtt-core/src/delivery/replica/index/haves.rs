@@ -37,11 +37,10 @@ impl Index {
         let marks = session.timeline.marks().filter(|(end, _)| Some(*end) >= first_mark);
         let previous = self.proven.before(id).map(|other| (other.session, self.sessions[&other].positions.proven()));
         let held = self.store.held(id);
-        // A message that only the journal has can be sent once the disk takes it. It must not look given up. But flow control reads the same
-        // field, and other authors must not wait for a failing disk.
-        let is_failing = self.store.log.as_ref().is_some_and(|log| log.is_failing());
-        let may_hold_back = !is_failing || self.store.has_published(id);
-        let unwritten = self.store.logged(id, |it| it.unwritten.without(&held).first()).filter(|_| may_hold_back);
+        // A message that only the journal has can be sent once the disk takes it. It must not look given up.
+        let unwritten = self.store.logged(id, |it| it.unwritten.without(&held).first());
+        // Neither must a message that the log will fetch when its disk has room.
+        let unsettled = unwritten.into_iter().chain(session.unlogged_from);
         let (confirmed, trimmed) = if self.config.publish_only() || self.store.read_log(|held| held.is_unrepaired) {
             (Ranges::default(), Ranges::default())
         } else if self.has_log() {
@@ -56,7 +55,7 @@ impl Index {
             author_has_log: session.author_has_log,
             previous: session.previous.or(previous),
             last: session.last,
-            settled: session.positions.settled().min(unwritten.unwrap_or(u64::MAX)),
+            settled: unsettled.fold(session.positions.settled(), u64::min),
             held: held.coarsened(probe::limit("have_parts", MAX_PARTS)),
             confirmed,
             trimmed,

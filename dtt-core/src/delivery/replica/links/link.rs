@@ -70,6 +70,8 @@ pub(crate) struct Watch {
     pub(crate) upload: Upload,
     /// Whether the log had no message of this node when the request was made.
     pub(crate) has_nothing_to_upload: bool,
+    /// Whether the peer's disk is full, so that it downloads messages without settling them.
+    pub(crate) skips_log: bool,
     /// The late sessions that are on their way to the peer.
     pub(crate) routes: BTreeMap<SessionId, Route>,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Replica;
 use crate::{
     base::ids::{PeerId, SessionId},
-    delivery::replica::{backlog::Retained, io::Departure},
+    delivery::replica::{backlog::Retained, io::Departure, links::Link},
     gossip::NeighborKind,
 };
 
@@ -30,7 +30,22 @@ impl Replica {
 
     /// A peer has been sent so many bytes of a payload.
     pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
-        self.index.backlog.note_download(self.now, peer, bytes as u64);
+        if self.counts_downloads_of(peer) {
+            self.index.backlog.note_download(self.now, peer, bytes as u64);
+        }
+    }
+
+    /// A peer says that it has received so many bytes.
+    pub(super) fn note_download_report(&mut self, peer: &PeerId, bytes: u32) {
+        if self.counts_downloads_of(peer) {
+            self.index.backlog.note_report(self.now, peer, bytes.into());
+        }
+    }
+
+    /// The downloads of a peer whose disk is full free nothing that is retained for it. They would renew the wait for that peer without end.
+    fn counts_downloads_of(&self, peer: &PeerId) -> bool {
+        let watch = self.links.get(peer).and_then(Link::watch);
+        !watch.is_some_and(|watch| watch.skips_log)
     }
 
     /// Whether a new payload of this length leaves those in memory that a silent neighbor may come back for.

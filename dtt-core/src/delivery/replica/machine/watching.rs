@@ -115,7 +115,7 @@ impl Replica {
     pub(crate) fn update(&mut self, task: TaskId, is_keeper: bool, update: Update) {
         match update {
             Update::Hello(hello) => self.hello(task, hello, false),
-            Update::Digests(_) | Update::Storing(_) => {}
+            Update::Digests(_) => {}
             Update::Haves(haves, reply) => {
                 self.evict();
                 for have in &haves {
@@ -131,8 +131,13 @@ impl Replica {
             }
             Update::Synced(search) => self.note_round(task, search),
             Update::CaughtUp => self.note_upload(task),
+            Update::Storing(is_storing) => {
+                if let Some(watch) = self.watched(task).and_then(Link::watch_mut) {
+                    watch.skips_log = !is_storing;
+                }
+            }
             Update::Routes(routes, pauses_gossip) => self.take_routes(task, routes, pauses_gossip),
-            Update::Downloaded(bytes) => self.index.backlog.note_report(self.now, &task.peer, bytes.into()),
+            Update::Downloaded(bytes) => self.note_download_report(&task.peer, bytes),
         }
         self.run_by(self.now);
     }
