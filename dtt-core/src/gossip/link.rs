@@ -1,12 +1,14 @@
 //! One topic's link to one peer: the send queue, the outgoing stream and the incoming streams.
 
+mod pieces;
+
 use std::{
     collections::VecDeque,
     io,
     task::{Context, Poll, Waker, ready},
 };
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
@@ -23,7 +25,7 @@ use crate::{
         connection::{SendStream, WriteError},
         time::Instant,
     },
-    peers::{Direction, Established, Peers, READ_BUFFER_BYTES, StreamPermit, framed, poll_frame, stream_auth},
+    peers::{Direction, Established, Peers, StreamPermit, framed, poll_frame, stream_auth},
     stats::Counter,
     wire::v2::Period,
 };
@@ -42,9 +44,6 @@ const MAX_STREAMS: usize = 64;
 
 /// A stream that has carried an essential frame ends before more than this many bytes of other frames follow.
 const MAX_UNWITHDRAWABLE_BYTES: usize = 4096;
-
-/// Small frames are written and read in pieces of up to this size, since each write and each read locks the connection.
-const PIECE_BYTES: usize = 16 * 1024;
 
 /// What a frame's loss would mean.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -451,7 +450,7 @@ impl Link {
                 Some(first) => Poll::Ready(Some(Ok(first))),
                 None => poll_frame(&mut incoming.frames, |bytes| received.add(bytes), cx),
             };
-            fit_read_buffer(incoming.frames.read_buffer_mut(), next.is_ready());
+            pieces::fit_read_buffer(incoming.frames.read_buffer_mut(), next.is_ready());
 
             match next {
                 Poll::Ready(Some(Ok(frame))) => match frame::decode(&frame, self.access.max_received(max_message_size))
@@ -554,7 +553,7 @@ impl Link {
             }
 
             if self.header.is_empty() && self.message.is_empty() {
-                self.join_first_frames();
+                pieces::join_first_frames(&mut self.queue);
                 if self.needs_separation() {
                     self.separated_at = Some(Instant::now());
                     self.renews = true;
@@ -603,28 +602,6 @@ impl Link {
         Poll::Ready(Ok(()))
     }
 
-    /// Makes one entry of the queue's first frames, as far as they are of one kind and fit into a piece.
-    fn join_first_frames(&mut self) {
-        let Some(&(_, kind)) = self.queue.front().filter(|(_, kind)| *kind != Kind::Essential) else { return };
-        let mut count = 0;
-        let mut bytes = 0;
-        for (frame, _) in self.queue.iter().take_while(|(_, other)| *other == kind) {
-            if bytes + frame.len() > PIECE_BYTES {
-                break;
-            }
-            count += 1;
-            bytes += frame.len();
-        }
-
-        if count > 1 {
-            let mut piece = Vec::with_capacity(bytes);
-            for (frame, _) in self.queue.drain(..count) {
-                piece.extend_from_slice(&frame);
-            }
-            self.queue.push_front((piece.into(), kind));
-        }
-    }
-
     fn elicit_ack(&mut self, peers: &Peers) {
         self.state = match std::mem::replace(&mut self.state, SendState::None) {
             SendState::Ended(acknowledged) => {
@@ -669,17 +646,6 @@ impl Link {
         self.ended = None;
         self.replaced = None;
         self.moves = false;
-    }
-}
-
-/// A busy stream is read in large pieces. An idle stream gives that buffer back, since there is one for each topic and neighbor.
-fn fit_read_buffer(buffer: &mut BytesMut, has_frame: bool) {
-    let is_busy = has_frame && !buffer.is_empty();
-    let is_idle = !has_frame && buffer.is_empty();
-    if is_busy && buffer.capacity() < READ_BUFFER_BYTES {
-        buffer.reserve(PIECE_BYTES);
-    } else if is_idle && buffer.try_reclaim(2 * READ_BUFFER_BYTES) {
-        *buffer = BytesMut::with_capacity(READ_BUFFER_BYTES);
     }
 }
 
