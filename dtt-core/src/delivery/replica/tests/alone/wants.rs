@@ -461,7 +461,8 @@ fn a_log_whose_disk_fails_takes_nothing_beyond_its_capacity_and_fetches_the_rest
 
     log.set_failing(false);
     node.input(|replica| replica.log_changed());
-    assert_eq!(node.until(10_000).trace_of(&["want"]), "9600 want 1: 8..9");
+    // The node's own memory still has the message.
+    assert_eq!(node.until(10_000).trace_of(&["want"]), "9600 want 0: 8..9");
 }
 
 #[test]
