@@ -68,7 +68,8 @@ fn sync_gets_the_receipts_of_an_earlier_key_from_a_keeper_that_lacks_nothing() {
         phone.replace_key();
         let author = phone.meet(&keeper).await;
         sleep(seconds(10.0)).await;
-        assert_within(millis(async { assert!(sync(&author).await) }).await, 0..500);
+        // The earlier key is a known keeper that is offline, and `sync` waits one second for such a keeper.
+        assert_within(millis(async { assert!(sync(&author).await) }).await, 1000..1500);
     });
 }
 

@@ -119,8 +119,8 @@ fn sync_waits_until_the_keeper_that_answers_has_the_unsigned_messages() {
         confirm(&laptop, ids[0], 1).await.unwrap();
         gone.exit().await;
         sleep(seconds(30.0)).await;
-        // The message is confirmed, so a full keeper holds no call up. Rule 2 applies from the moment that its disk works.
-        assert_eq!(sync_outcome(&laptop).await, SyncOutcome::Complete);
+        // The only keeper that answers is full and lacks the message, so the node knows of no working keeper.
+        assert_eq!(sync_outcome(&laptop).await, SyncOutcome::TimedOut);
 
         fill_disk(&server, false);
         assert!(sync(&laptop).await);
