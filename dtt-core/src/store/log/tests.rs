@@ -337,7 +337,7 @@ async fn a_confirmed_step_of_the_clock_makes_no_entry_older() {
 #[tokio::test]
 async fn what_waits_for_the_disk_has_a_bound() {
     for (size, bound) in
-        [(1, 1 << 20), (4 << 20, 1 << 20), (12 << 20, 3 << 20), (64 << 20, 16 << 20), (1 << 30, 16 << 20)]
+        [(1, 256 << 10), (4 << 20, 1 << 20), (12 << 20, 3 << 20), (64 << 20, 16 << 20), (1 << 30, 16 << 20)]
     {
         let folder = Folder::new("pending");
         let (log, content) = (folder.open(size).await, vec![7; 100_000]);

@@ -13,6 +13,7 @@ mod damage;
 mod durability;
 #[path = "../../src/entropy.rs"]
 mod entropy;
+mod file_sizes;
 mod file_systems;
 mod fleet;
 mod full_disk;
