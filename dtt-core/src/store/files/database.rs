@@ -266,10 +266,12 @@ impl Database {
         Origin { identity: self.file.identity(), path: self.file.path.to_str().map(str::to_owned) }
     }
 
-    /// The path under which this very file was open before, if it was another one. A copy must leave the original's side files alone.
+    /// The path that this very file had at its last checkpoint. A copy must leave the original's side files alone.
+    ///
+    /// The result may be the present path. The file may have been opened elsewhere and moved back since, and its side files stay behind then.
     fn former_path(&self, origin: &Origin) -> Option<PathBuf> {
         let path = PathBuf::from(origin.path.as_ref()?);
-        (path != self.file.path && origin.is_of(&self.file)).then_some(path)
+        origin.is_of(&self.file).then_some(path)
     }
 
     fn metadata<T: for<'a> Deserialize<'a>>(&self, key: &[u8]) -> Result<Option<T>> {

@@ -88,12 +88,17 @@ pub(crate) fn set_aside(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Until its next checkpoint, which a full disk can prevent, the database knows only the former place, and would look there after another
 /// move. So the file gets a second name in that place, if the file system has hard links.
 pub(crate) fn fetch(from: &Path, to: &Path, id: FileId, check: &dyn DiskCheck) -> io::Result<()> {
+    let second_name = second_name(from);
+    let was_never_moved = from == to && disk::identity(&second_name)?.is_none();
+    if was_never_moved {
+        return Ok(());
+    }
+
     let here = read(to, check)?.unwrap_or_default();
     if frames::id_of(&here) == Some(id) {
         return Ok(());
     }
 
-    let second_name = second_name(from);
     for source in [from, &second_name] {
         if read(source, check)?.and_then(|it| frames::id_of(&it)) != Some(id) {
             continue;

@@ -51,6 +51,23 @@ fn a_log_that_is_moved_twice_on_a_full_disk_finds_its_side_files() {
 }
 
 #[test]
+fn a_log_that_is_moved_back_after_a_start_on_a_full_disk_finds_its_side_files() {
+    simulate(async |mut world| {
+        let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
+        kill_on_full_disk(&machine, &ticket).await;
+        move_and_open(&machine, &ticket, "/first/log", "/second/log").await.kill();
+
+        lock(&machine.disk).is_full = false;
+        let author = move_and_open(&machine, &ticket, "/second/log", "/first/log").await;
+        assert_eq!(stored(&author).await, [0, 1, 2]);
+        author.exit().await;
+        let is_in_first_place = |path: &PathBuf| path.starts_with("/first");
+        let left = Vec::from_iter(lock(&machine.disk).paths().cloned().filter(is_in_first_place));
+        assert_eq!(left, [PathBuf::from("/first/log")]);
+    });
+}
+
+#[test]
 fn nothing_stays_at_the_former_place_once_the_disk_has_room() {
     simulate(async |mut world| {
         let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
