@@ -7,7 +7,7 @@ use dtt_core::MessageId;
 use super::{
     model::{Model, OVERHEAD, ids},
     subscriber::Subscriber,
-    trimming::HEADROOM,
+    trimming::{HEADROOM, SPARED},
     violation,
 };
 use crate::world::CONVERGENCE;
@@ -63,8 +63,8 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
         .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
 }
 
-/// files.md: "The log never trims newer messages to make room for old messages that the node fetches. But if earlier trimming has left
-/// enough free space, the log may store a fetched old message in that space."
+/// files.md: "Apart from that reserve, the log never trims newer messages to make room for old messages that the node fetches. But if
+/// earlier trimming has left enough free space, the log may store a fetched old message in that space."
 fn is_trimmed_too_early(
     model: &Model<'_>,
     reader: &Subscriber,
@@ -75,6 +75,13 @@ fn is_trimmed_too_early(
     let (published, older) = (&model.trace.published, MessageId::new(trimmed.author, trimmed.session, 0)..*trimmed);
     let is_newer = |id: &MessageId| published[id].began >= published[trimmed].began && reader.accounts_for(id);
     let others = published.iter().filter(|(id, _)| !older.contains(id) && (retained.contains(id) || is_newer(id)));
-    let had_room = others.map(|(_, it)| it.size + OVERHEAD).sum::<usize>() <= size - size / HEADROOM;
+    let needed: usize = others.map(|(_, it)| it.size + OVERHEAD).sum();
+
+    // Older messages of other authors may have been in the reserve at that time, even if the log has trimmed them since.
+    let has_passed = |id: &MessageId| reader.got.contains_key(id) && !retained.contains(id) && !is_newer(id);
+    let passed = published.iter().filter(|(id, _)| id.author != trimmed.author && has_passed(id));
+    let reserved = passed.map(|(_, it)| it.size + OVERHEAD).sum::<usize>().min(size / SPARED);
+
+    let had_room = needed + reserved <= size - size / HEADROOM;
     retained.range(older).any(|id| had_room || reader.got.get(id) < reader.got.get(trimmed))
 }

@@ -15,7 +15,7 @@ use crate::{scenario::Step, trace::Seen};
 pub(super) const HEADROOM: usize = 20;
 /// "Up to a quarter of `log.size` is reserved for the authors whose messages take the least space. As long as the messages of those
 /// authors together fit in that quarter, the log deletes the messages of other authors instead."
-const SPARED: usize = 4;
+pub(super) const SPARED: usize = 4;
 /// What the record of a gap takes.
 const GAP: usize = 128;
 /// Messages of different sessions that are this close have no certain order.
@@ -73,7 +73,7 @@ impl Model<'_> {
         sizes.into_iter().flatten().map(|size| size + OVERHEAD).sum()
     }
 
-    /// "The log never trims newer messages to make room for old messages", so older ones count only as far as they are spared.
+    /// "Apart from that reserve, the log never trims newer messages to make room for old messages", so older ones count only up to the reserve.
     fn displaced_at(&self, member: usize, id: &MessageId, entries: &[Entry], size: usize) -> Option<Duration> {
         let (mut older, mut newer) = (0, 0);
         for entry in entries {

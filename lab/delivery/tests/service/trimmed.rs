@@ -89,3 +89,24 @@ fn a_new_log_waits_for_a_restarting_keeper_that_may_hold_the_messages() {
         assert_eq!(first, 0);
     });
 }
+
+#[test]
+fn a_full_log_makes_room_for_the_old_messages_of_a_quiet_author() {
+    simulate(async |mut world| {
+        let ticket = Ticket::random();
+        let quiet = Machine::new(&mut world).start().await.join_with(&ticket, with_log()).await;
+        quiet.publish(numbered(1000..1020, 3000)).await;
+        quiet.set_paused(true).await;
+        sleep(seconds(60.0)).await;
+
+        let busy = Machine::new(&mut world).start().await.join_with(&ticket, with_options(SMALL_LOG)).await;
+        publish_past_the_limit(&busy).await;
+        quiet.set_paused(false).await;
+        let address = busy.peer.node.addr();
+        quiet.call(|topic| async move { topic.join_peers([address]).await.unwrap() }).await;
+        sleep(seconds(60.0)).await;
+
+        let is_of_quiet_author = |event: &&Event| matches!(event, Event::Received(message) if number(message) >= 1000);
+        assert_eq!(busy.stored_after(0).await.iter().filter(is_of_quiet_author).count(), 20);
+    });
+}
