@@ -1687,8 +1687,9 @@ dtt_status_t dtt_topic_serve(dtt_topic_t *topic,
                              dtt_error_t **error);
 
 // Ends a handler and frees its handle, and never waits. The handler gets no further request. Calls that have begun may still run, and
-// their answers still count: dtt_callbacks_wait waits for those calls. Until the topic has another handler, members that ask get
-// DTT_UNSUPPORTED after a second. NULL is fine. Any thread, also inside the handler.
+// their answers still count: dtt_callbacks_wait waits for those calls. A request that was about to reach the handler gets DTT_MEMBER_BUSY.
+// Until the topic has another handler, members that ask get DTT_UNSUPPORTED after a second. NULL is fine. Any thread, also inside the
+// handler.
 void dtt_request_handler_free(dtt_request_handler_t *handler);
 
 // Makes the library call a function for each request of another member of a version 2 topic, from now on. This does not keep the topic

@@ -149,7 +149,10 @@ impl Answering {
                     let _context = runtime::context();
                     let this = &answers.done.0;
                     this.running.fetch_add(1, Ordering::SeqCst);
-                    if !this.stopped.is_cancelled() {
+                    if this.stopped.is_cancelled() {
+                        // The handler has ended without seeing this request, so the member may ask again.
+                        let _ = request.refuse_as_busy();
+                    } else {
                         inside(mask, || answers.answerer.answer(request, running.clone()));
                     }
                     this.running.fetch_sub(1, Ordering::SeqCst);

@@ -133,6 +133,20 @@ impl Requests {
     }
 }
 
+/// No handler has seen the requests that are still queued. So their members get `BUSY`, which lets them ask again or ask another member.
+impl Drop for Requests {
+    fn drop(&mut self) {
+        if self.is_closed() {
+            return;
+        }
+        self.waiting.close();
+        while let Ok(request) = self.waiting.try_recv() {
+            // The member may have given up.
+            let _ = request.refuse_as_busy();
+        }
+    }
+}
+
 impl Stream for Requests {
     type Item = Request;
 

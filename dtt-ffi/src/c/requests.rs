@@ -306,8 +306,9 @@ pub unsafe extern "C" fn dtt_topic_serve(
 }
 
 /// Ends a handler and frees its handle, and never waits. The handler gets no further request. Calls that have begun may still run, and
-/// their answers still count: dtt_callbacks_wait waits for those calls. Until the topic has another handler, members that ask get
-/// DTT_UNSUPPORTED after a second. NULL is fine. Any thread, also inside the handler.
+/// their answers still count: dtt_callbacks_wait waits for those calls. A request that was about to reach the handler gets DTT_MEMBER_BUSY.
+/// Until the topic has another handler, members that ask get DTT_UNSUPPORTED after a second. NULL is fine. Any thread, also inside the
+/// handler.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_request_handler_free(handler: *mut dtt_request_handler_t) {
     release(|| drop(handle::take(handler)));

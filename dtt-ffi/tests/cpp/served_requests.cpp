@@ -54,6 +54,28 @@ void an_old_object_leaves_the_new_handler_alone(const members &net) {
     check(ask(asking, net.service) == "third", "an object does not end the function of on_request");
 }
 
+// A refusal would tell the caller that a handler has seen the request.
+void a_handler_that_is_replaced_refuses_nothing(const members &net) {
+    const auto topic = net.join();
+    const dtt::topic asking = net.client.join(topic->ticket(true));
+    asking.joined(2min);
+    dtt::request_handler handler = topic->serve(answering("answer"));
+
+    std::atomic<int> asked{0};
+    const auto keep_asking = [&] {
+        while (asked++ < 1000) {
+            const std::string result = ask(asking, net.service);
+            check(result == "answer" || result == dtt_status_name(DTT_MEMBER_BUSY), result.c_str());
+        }
+    };
+    std::thread callers[] = {std::thread(keep_asking), std::thread(keep_asking), std::thread(keep_asking)};
+    while (asked < 1000) {
+        handler = topic->serve(answering("answer"));
+        std::this_thread::sleep_for(1ms);
+    }
+    for (std::thread &caller : callers) caller.join();
+}
+
 void an_object_does_not_keep_its_topic_open(const members &net) {
     probe function;
     auto topic = net.join();
@@ -101,6 +123,7 @@ int main() {
     a_handler_ends_with_its_object(net, [&](const dtt::topic &topic) { return net.service.join(topic.ticket()); });
     a_handler_ends_with_its_object(net, [](const dtt::topic &topic) { return topic.watch(); });
     an_old_object_leaves_the_new_handler_alone(net);
+    a_handler_that_is_replaced_refuses_nothing(net);
     an_object_does_not_keep_its_topic_open(net);
     a_handler_destroys_its_own_object(net);
     a_closed_topic_takes_no_handler(net);

@@ -99,6 +99,22 @@ fn closing_delivers_the_answers_to_open_requests_and_takes_no_new_ones() {
 }
 
 #[test]
+fn a_request_that_the_program_has_not_taken_from_a_dropped_stream_is_busy() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        let mut requests = b.topic.requests().unwrap();
+        let seen = a.ask(b.id(), vec![]);
+        let request = requests.next().await.unwrap();
+        let unseen = a.ask(b.id(), vec![]);
+        sleep(seconds(1.0)).await;
+
+        drop((requests, request));
+        assert_eq!(seen.await.unwrap_err().kind(), ErrorKind::Refused);
+        assert_eq!(unseen.await.unwrap_err().kind(), ErrorKind::Busy);
+    });
+}
+
+#[test]
 fn a_handler_that_closing_interrupts_is_lost_and_not_refused() {
     simulate(async |mut world| {
         for whole_node in [false, true] {
