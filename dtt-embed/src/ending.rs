@@ -8,7 +8,7 @@ use std::{
     fmt,
     sync::{
         Arc, Condvar, Mutex,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Instant,
 };
@@ -27,6 +27,8 @@ pub(crate) type SharedCallback = Arc<dyn Callback + Send + Sync>;
 /// A callback that has ended.
 struct Ended {
     callback: SharedCallback,
+    /// As in [`Registration`].
+    has_timed_out: Arc<AtomicBool>,
     /// The number of the thread that has ended the callback, or of a [`DeferredWait`].
     waiter: u64,
     /// When that waiter got the callback.
@@ -76,13 +78,18 @@ pub fn wait_for_ended(since: Mark, deadline: Instant) -> Result {
 
     let this_thread = THREAD.with(|number| *number);
     let is_awaited = |ended: &mut Ended| ended.waiter == this_thread && ended.at >= since;
-    let awaited: Vec<_> = ENDED.lock().unpoisoned().extract_if(.., is_awaited).collect();
+    let mut awaited: Vec<_> = ENDED.lock().unpoisoned().extract_if(.., is_awaited).collect();
+    awaited.retain(|ended| !ended.has_timed_out.load(Ordering::Relaxed));
     let callbacks: Vec<_> = awaited.iter().map(|ended| &*ended.callback as &dyn Callback).collect();
     for callback in &callbacks {
         callback.stop();
     }
 
     wait_for(&callbacks, deadline).inspect_err(|_| {
+        for ended in &awaited {
+            ended.has_timed_out.store(true, Ordering::Relaxed);
+        }
+
         // The program's log function may need a lock that this thread holds, so another thread calls it.
         let warn =
             || tracing::warn!(target: "dtt::callback", "a callback is still in use, although its handles are freed");
@@ -136,7 +143,11 @@ impl Drop for Deferring {
 }
 
 /// The program's use of a callback. Dropping it ends that use.
-pub struct Registration(pub(crate) SharedCallback);
+pub struct Registration {
+    pub(crate) callback: SharedCallback,
+    /// Whether a wait for the callback has timed out. All registrations of the callback share this flag.
+    has_timed_out: Arc<AtomicBool>,
+}
 
 impl fmt::Debug for Registration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -145,19 +156,23 @@ impl fmt::Debug for Registration {
 }
 
 impl Registration {
+    pub(crate) fn new(callback: SharedCallback) -> Self {
+        Self { callback, has_timed_out: Arc::default() }
+    }
+
     /// Whether the callback's last call and its destructor have returned.
     pub fn is_released(&self) -> bool {
-        is_released(&self.0)
+        is_released(&self.callback)
     }
 
     /// A second use of the same callback. A thread that drops either one can wait for the callback.
     pub fn another(&self) -> Self {
-        Self(self.0.clone())
+        Self { callback: self.callback.clone(), has_timed_out: self.has_timed_out.clone() }
     }
 
     /// Prevents further calls of a handler. Calls that have begun may still run.
     pub fn stop(&self) {
-        self.0.stop();
+        self.callback.stop();
     }
 }
 
@@ -166,7 +181,12 @@ impl Drop for Registration {
         let mut ended = ENDED.lock().unpoisoned();
         // A C program may never wait.
         ended.retain(|earlier| !is_released(&earlier.callback));
-        ended.push(Ended { callback: self.0.clone(), waiter: present_waiter(), at: Mark::now() });
+        ended.push(Ended {
+            callback: self.callback.clone(),
+            has_timed_out: self.has_timed_out.clone(),
+            waiter: present_waiter(),
+            at: Mark::now(),
+        });
     }
 }
 
@@ -183,7 +203,7 @@ pub fn register() -> (ReleaseNotice, Registration) {
 /// `stop`, which has to take the callback from the engine without waiting.
 pub fn register_with_stop(stop: impl Fn() + Send + Sync + 'static) -> (ReleaseNotice, Registration) {
     let release = Arc::new(Release { is_done: Mutex::new(false), changed: Condvar::new(), stop: Box::new(stop) });
-    (ReleaseNotice(release.clone()), Registration(release))
+    (ReleaseNotice(release.clone()), Registration::new(release))
 }
 
 /// Its drop tells a waiting thread that a callback is released.
@@ -222,5 +242,21 @@ impl Callback for Release {
     /// Calls are not counted, so any time before the release may have one.
     fn is_running(&self) -> bool {
         !*self.is_done.lock().unpoisoned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_timeout_no_other_registration_waits_for_the_same_callback() {
+        let (_still_in_use, first) = register();
+        let second = first.another();
+
+        drop(first);
+        assert!(wait_for_ended(Mark::FIRST, Instant::now()).is_err());
+        drop(second);
+        assert!(wait_for_ended(Mark::FIRST, Instant::now()).is_ok());
     }
 }

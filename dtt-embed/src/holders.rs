@@ -99,7 +99,7 @@ impl Holders {
             self.callbacks.lock().unpoisoned().values().filter_map(|used| used.callbacks.upgrade()).collect();
         for callbacks in topics {
             let callbacks = callbacks.lock().unpoisoned();
-            rotations.extend(callbacks.iter().filter(|registration| !registration.0.is_handler()).cloned());
+            rotations.extend(callbacks.iter().filter(|registration| !registration.callback.is_handler()).cloned());
         }
 
         let rotations = Arc::new(Mutex::new(rotations));
@@ -144,7 +144,9 @@ impl TopicUse {
         let callbacks = callbacks.lock().unpoisoned();
 
         let mut running = Vec::new();
-        for handler in callbacks.iter().map(|registration| &registration.0).filter(|callback| callback.is_handler()) {
+        for handler in
+            callbacks.iter().map(|registration| &registration.callback).filter(|callback| callback.is_handler())
+        {
             handler.stop();
             if handler.is_running() {
                 running.push(handler.clone());

@@ -308,7 +308,7 @@ impl Listeners {
         }
         Ok(Answering::start(topic, answerer)?.map(|answering| {
             remember(&mut list, &answering);
-            Registration(answering)
+            Registration::new(answering)
         }))
     }
 
