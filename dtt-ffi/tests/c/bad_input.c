@@ -30,6 +30,7 @@ static const char *another_value(const char *key) {
     if (strcmp(type, "list of address:port") == 0) return "127.0.0.1:7,[::1]:8";
     if (strcmp(type, "list of node ids") == 0) return "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
     if (strcmp(type, "list of filters") == 0) return "settings/7,all/#";
+    if (strcmp(type, "name") == 0) return "inbox";
     if (strcmp(type, "path") == 0) return "/var/lib/dtt";
     if (strcmp(type, "word, or list of URLs") == 0) return "https://relay.example";
     if (strcmp(type, "word, or URL") == 0) return "http://proxy.example:3128";
