@@ -23,7 +23,13 @@ pub(super) async fn follow<F: Future<Output = ()>>(mode: NodeMode, moved: impl F
             _ = notices.changed() => !mode.is_suspended(),
         };
 
-        let before = std::mem::replace(&mut routes, DefaultRoutes::now());
+        // A machine without any route has not moved yet. The next notice tells whether the old network has come back.
+        let now = DefaultRoutes::now();
+        if has_same_endpoint && now == DefaultRoutes::default() {
+            continue;
+        }
+
+        let before = std::mem::replace(&mut routes, now);
         if has_same_endpoint && before != routes && has_left_interface(before, routes, &platform::interfaces()) {
             tracing::debug!(target: "dtt::node", "another network has become the default");
             moved().await;

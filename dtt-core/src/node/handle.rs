@@ -479,6 +479,7 @@ async fn leave_network(node: Weak<Inner>) {
 
     // The connection to the relay stays on the old network too, until iroh's pings fail. iroh 1.4 has no call that makes it reconnect,
     // so the node takes another endpoint. That ends all connections, so none may be left, and the program must not have any of its own.
+    // It also changes the ports, which the node's tickets name. So a node that had no connection to restore keeps its endpoint.
     let is_shared = node.upgrade().is_none_or(|node| node.given.get().is_some());
     if is_cut_off && renewal.endpoint.has_relays() && !is_shared && Box::pin(renewal.renew()).await {
         renewed(node).await;

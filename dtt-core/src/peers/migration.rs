@@ -27,7 +27,7 @@ const ROUND_TRIPS: u32 = 3;
 /// Ends connections whenever their address or their relay has gone and there is another one, for as long as the endpoint is there.
 pub(crate) async fn close_stranded(peers: Peers, connections: Connections, endpoint: SharedEndpoint) {
     let check = async |connection: Connection| {
-        if connection.is_client() && answers(&connection).await {
+        if connection.is_client() && answers(&peers, &connection).await {
             connections.note_moved(&connection);
         } else {
             close(&peers, &connection);
@@ -49,7 +49,7 @@ pub(crate) async fn close_stranded(peers: Peers, connections: Connections, endpo
     tokio::join!(addresses, relays);
 }
 
-/// Ends the connections that no longer work after the machine has got another default network. Returns whether no connection is left.
+/// Ends the connections that no longer work after the machine has got another default network. Returns whether that has ended the last one.
 pub(crate) async fn close_unmoved(peers: &Peers, connections: &Connections) -> bool {
     let check = async |connection: &Connection| {
         if is_local(connection) {
@@ -58,14 +58,14 @@ pub(crate) async fn close_unmoved(peers: &Peers, connections: &Connections) -> b
 
         // Acknowledgments of earlier packets may still arrive over the old network.
         sleep(timers::MIGRATION_DELAY + connection.round_trip().unwrap_or_default()).await;
-        let has_answered = answers(connection).await;
+        let has_answered = answers(peers, connection).await;
         if !has_answered {
             close(peers, connection);
         }
         has_answered
     };
     let are_kept = join_all(connections.all().iter().map(check)).await;
-    !are_kept.contains(&true)
+    !are_kept.is_empty() && !are_kept.contains(&true)
 }
 
 /// A path within a local network does not take the default route.
@@ -75,9 +75,15 @@ fn is_local(connection: &Connection) -> bool {
 }
 
 /// Only an acknowledgment counts, since a path may work in one direction.
-async fn answers(connection: &Connection) -> bool {
+async fn answers(peers: &Peers, connection: &Connection) -> bool {
+    // The queue of the old network says nothing about the new one, so the least round trip counts.
+    let round_trip = connection.delays().map(|delays| delays.least).unwrap_or_default();
+    let mut limit = timers::MIGRATION_TIMEOUT + round_trip * ROUND_TRIPS;
+    if peers.usage().has_unrepeatable(&connection.remote_id()) {
+        limit += timers::REQUEST_SILENCE;
+    }
+
     let acks = connection.counters().acks;
-    let limit = timers::MIGRATION_TIMEOUT + connection.round_trip().unwrap_or_default() * ROUND_TRIPS;
     for _ in 0..PROBES {
         // An empty datagram elicits an acknowledgment (RFC 9221).
         connection.send_datagram(Bytes::new());

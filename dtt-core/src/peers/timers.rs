@@ -52,6 +52,8 @@ pub(super) const REPLACEMENT_QUIET_TIME: Duration = Duration::from_millis(if cfg
 pub(super) const MIGRATION_DELAY: Duration = Duration::from_millis(300);
 /// A connection that has moved answers within this time, plus some round trips.
 pub(super) const MIGRATION_TIMEOUT: Duration = Duration::from_millis(400);
+/// A request cannot be repeated, so it outlasts this much more silence. The new network may be far slower, or its radio may have to wake.
+pub(super) const REQUEST_SILENCE: Duration = Duration::from_secs(3);
 
 // Restarted peers
 

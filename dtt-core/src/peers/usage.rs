@@ -21,6 +21,8 @@ struct Inner {
     topics: Mutex<HashMap<EndpointId, usize>>,
     /// The open requests to and from each peer, and when the last one ended.
     requests: Mutex<HashMap<EndpointId, (usize, Instant)>>,
+    /// How many of those requests have side effects, as a program's requests do, for each peer that has any.
+    unrepeatable: Mutex<HashMap<EndpointId, usize>>,
     /// The number of open control streams on each connection that has any, by the connection's id.
     streams: Mutex<HashMap<usize, usize>>,
     /// The number of tunnels that run over the connections to each peer that has any.
@@ -47,6 +49,16 @@ impl Drop for OpenRequest {
     fn drop(&mut self) {
         let mut requests = self.0.0.requests.lock().unpoisoned();
         requests.entry(self.1).and_modify(|entry| *entry = (entry.0 - 1, Instant::now()));
+    }
+}
+
+/// A request with side effects, at either of its ends. It fails for good if its connection ends.
+#[derive(Debug)]
+pub(crate) struct Unrepeatable(PeerUsage, EndpointId);
+
+impl Drop for Unrepeatable {
+    fn drop(&mut self) {
+        count_down(self.0.0.unrepeatable.lock().unpoisoned().entry(self.1));
     }
 }
 
@@ -92,6 +104,16 @@ impl PeerUsage {
         }
         requests.entry(peer).or_insert((0, Instant::now())).0 += 1;
         OpenRequest(self.clone(), peer)
+    }
+
+    /// Counts a request that cannot be repeated while the guard lives.
+    pub(crate) fn unrepeatable(&self, peer: EndpointId) -> Unrepeatable {
+        *self.0.unrepeatable.lock().unpoisoned().entry(peer).or_default() += 1;
+        Unrepeatable(self.clone(), peer)
+    }
+
+    pub(super) fn has_unrepeatable(&self, peer: &EndpointId) -> bool {
+        self.0.unrepeatable.lock().unpoisoned().contains_key(peer)
     }
 
     /// Counts a control stream on this connection while the guard lives.

@@ -77,6 +77,7 @@ pub(crate) async fn send_request(
     peers.clear_backoff(&peer);
     let established = connect(peers, peer, auth, locate).await.ok_or(Failure::Unreachable)?;
     let _open = usage.request(peer);
+    let _unrepeatable = usage.unrepeatable(peer);
     let connection = &established.connection;
 
     let window = windows.to(auth.number(), peer);

@@ -106,15 +106,17 @@ fn failed(error: &ConnectionError) -> Result<PinnedDial, String> {
 }
 
 impl Pinned {
-    fn current_round_trip(&self) -> Duration {
+    /// The path gets another id when the connection moves to another network.
+    fn current_path_id(&self) -> Option<PathId> {
         let first = self.path_id.load(Ordering::Relaxed);
-        for id in first..=first.saturating_add(MAX_PATH_ID_STEP) {
-            if let Some(round_trip) = self.quic.rtt(PathId::from(id)) {
-                self.path_id.store(id, Ordering::Relaxed);
-                return round_trip;
-            }
-        }
-        self.path.round_trip
+        let mut candidates = first..=first.saturating_add(MAX_PATH_ID_STEP);
+        let id = candidates.find(|id| self.quic.rtt(PathId::from(*id)).is_some())?;
+        self.path_id.store(id, Ordering::Relaxed);
+        Some(PathId::from(id))
+    }
+
+    fn current_round_trip(&self) -> Duration {
+        self.current_path_id().and_then(|id| self.quic.rtt(id)).unwrap_or(self.path.round_trip)
     }
 }
 
@@ -183,7 +185,7 @@ impl Transport for Pinned {
     }
 
     fn delays(&self) -> Option<crate::base::congestion::Delays> {
-        super::congestion::delays(self.quic.congestion_state(iroh::endpoint::PathId::ZERO)?)
+        super::congestion::delays(self.quic.congestion_state(self.current_path_id()?)?)
     }
 
     fn paths(&self) -> Vec<Path> {

@@ -163,6 +163,11 @@ impl Swarm {
         &self.peers
     }
 
+    /// All peers, for a test that talks to several of them at once.
+    pub fn peers_mut(&mut self) -> &mut [Peer] {
+        &mut self.peers
+    }
+
     /// One of the peers, by its index in the list.
     pub fn peer(&mut self, place: usize) -> &mut Peer {
         &mut self.peers[place]

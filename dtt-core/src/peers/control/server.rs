@@ -159,6 +159,7 @@ impl Responder {
         }
 
         let _in_use = policy.keeps_connection.then(|| self.peers.usage().request(self.peer));
+        let _unrepeatable = policy.has_side_effects.then(|| self.peers.usage().unrepeatable(self.peer));
         let Some(send) = stream else { return Ok(()) };
         let connection = &self.established.connection;
         while let Some(frame) = response.next().await {

@@ -80,3 +80,55 @@ pub(crate) fn open_request() {
         row(&format!("a request stays open across a handover (pinned: {is_pinned})"), exchange(&mut swarm, LIMIT))
     });
 }
+
+/// As in [`hidden_route`], while a request is open. The mobile network carries nothing for its first 2 s, like a radio that has to wake.
+pub(crate) fn waking_radio() {
+    side_by_side("waking-radio", &[()], |internet, (), index| {
+        let server = internet.server(index);
+        let (phone, wifi) = internet.member(index + 1, Ipv4, &NO_RELAY);
+        let mobile = internet.network(index + 2, Ipv4);
+        mobile.connect_as_spare(&phone);
+        wifi.become_hidden_default(&phone);
+        let mut swarm = settle([server, phone], "waking radio");
+
+        let [server, phone] = swarm.peers_mut() else { unreachable!("the swarm has two peers") };
+        let answer = scope(|scope| {
+            let request = scope.spawn(|| server.ask(&format!("slow-request {}", index + 1)).unwrap());
+            sleep(Duration::from_secs(1));
+            mobile.block("meta l4proto { tcp, udp }");
+            wifi.block("meta l4proto { tcp, udp }");
+            mobile.become_hidden_default(phone);
+            phone.ask("network-changed").unwrap();
+            sleep(Duration::from_secs(2));
+            mobile.unblock();
+            request.join().unwrap()
+        });
+        assert_eq!(answer, "Ok(4)");
+        row("a request stays open while the new network wakes", exchange(&mut swarm, LIMIT))
+    });
+}
+
+/// A phone without neighbors may have shown a ticket, which names its ports.
+pub(crate) fn lone_phone() {
+    side_by_side("lone-phone", &[()], |internet, (), index| {
+        let (phone, wifi) = internet.member(index, Ipv4, &[]);
+        let mobile = internet.network(index + 1, Ipv4);
+        mobile.connect_as_spare(&phone);
+        wifi.become_hidden_default(&phone);
+        let mut swarm = found(phone, "lone phone");
+        let before = swarm.peer(0).ask("address").unwrap();
+
+        mobile.become_hidden_default(swarm.peer(0));
+        swarm.peer(0).ask("network-changed").unwrap();
+        sleep(Duration::from_secs(5));
+        let after = swarm.peer(0).ask("address").unwrap();
+
+        let on_wifi = |addresses: &str| -> Vec<String> {
+            let words = addresses.split(|it: char| !it.is_ascii_digit() && !".:".contains(it));
+            words.filter(|word| word.starts_with(&format!("172.16.{index}."))).map(str::to_owned).collect()
+        };
+        assert!(!on_wifi(&before).is_empty(), "{before}");
+        assert_eq!(on_wifi(&after), on_wifi(&before));
+        row("a phone without neighbors keeps its ports", Some(Duration::ZERO))
+    });
+}

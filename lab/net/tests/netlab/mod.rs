@@ -443,6 +443,16 @@ mod full {
     }
 
     #[test]
+    fn request_while_a_radio_wakes() {
+        handover::waking_radio();
+    }
+
+    #[test]
+    fn lone_phone_keeps_its_ports() {
+        handover::lone_phone();
+    }
+
+    #[test]
     fn late_network() {
         offline::late_network();
     }
