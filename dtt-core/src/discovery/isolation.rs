@@ -151,7 +151,9 @@ fn main_cause(evidence: &Evidence) -> String {
     if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();
     }
-    if evidence.machine.is_offline && !evidence.dht_answers && evidence.near.is_none() {
+    // Programs that know each other's loopback addresses need no network.
+    let has_reached_anybody = evidence.dht_answers || evidence.search.has_unanswered_join;
+    if evidence.machine.is_offline && !has_reached_anybody && evidence.near.is_none() {
         return OFFLINE.into();
     }
     if !HAS_UDP && evidence.machine.relay == Relay::Refused {
@@ -429,12 +431,16 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_a_network_blames_no_secret_and_no_clock() {
-        let search = Summary { has_unanswered_join: true, ..Summary::default() };
+    fn a_machine_without_a_network_blames_the_secret_only_if_a_peer_has_answered() {
         let machine = Machine { is_offline: true, ..Machine::default() };
-        let why = explain_isolation(&Evidence { machine, search, ..Evidence::default() });
+        let offline = Evidence { machine, ..Evidence::default() };
+        let why = explain_isolation(&offline);
         assert!(why.contains("no network") && why.contains("option lan"), "{why}");
         assert!(!why.contains("secret") && !why.contains("clock"), "{why}");
+
+        let search = Summary { has_unanswered_join: true, ..Summary::default() };
+        let why = explain_isolation(&Evidence { search, ..offline });
+        assert!(why.contains("secret") && !why.contains("no network"), "{why}");
     }
 
     #[test]
