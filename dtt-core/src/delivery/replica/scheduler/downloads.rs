@@ -2,7 +2,7 @@
 //!
 //! A download that ends leaves an ordinary gap.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{Run, Scheduler};
 use crate::{
@@ -78,17 +78,42 @@ pub(crate) enum Stop {
 }
 
 /// Shared by a session's downloads, so that those of a dead author time out together.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Clock {
     began: Millis,
     progress_at: Millis,
     polled_at: Millis,
     /// When bytes last came, or a peer last had a route.
     expected_at: Millis,
-    /// The lowest number whose download is running, and when that last polled.
-    first: (u64, Millis),
+    /// The numbers whose downloads have polled, and when each did so last. Some of these downloads may have ended.
+    polls: BTreeMap<u64, Millis>,
+    /// The lowest number whose download is running, and since when it has been the lowest.
+    turn: (u64, Millis),
     /// Whether any of the downloads has been fast.
     is_fast: bool,
+}
+
+impl Clock {
+    /// Notes a poll, and returns whether no download of a lower number is running.
+    ///
+    /// When the first download ends, the others poll in any order. If a later one took its turn even briefly, that download's requests
+    /// would be canceled with their bytes on the way.
+    fn takes_turn(&mut self, now: Millis, number: u64, is_incomplete: impl Fn(u64) -> bool) -> bool {
+        self.polls.insert(number, now);
+        while let Some(lowest) = self.polls.first_entry() {
+            let is_polling = now - *lowest.get() <= ms(timers::MAX_TICK_DELAY);
+            if is_polling && is_incomplete(*lowest.key()) {
+                break;
+            }
+            lowest.remove();
+        }
+
+        let is_first = self.polls.keys().next() == Some(&number);
+        if is_first && self.turn.0 != number {
+            self.turn = (number, now);
+        }
+        is_first
+    }
 }
 
 impl Scheduler {
@@ -109,7 +134,8 @@ impl Scheduler {
             progress_at: now,
             polled_at: now,
             expected_at: now,
-            first: (u64::MAX, now),
+            polls: BTreeMap::new(),
+            turn: (u64::MAX, now),
             is_fast: false,
         });
         clock.polled_at = now;
@@ -158,10 +184,10 @@ impl Run<'_> {
         if progress.has_pieces {
             clock.progress_at = clock.progress_at.max(now - ms(progress.idle));
         }
-        if number <= clock.first.0 || now > clock.first.1 + 2 * ms(timers::TICK) {
-            clock.first = (number, now);
-        }
-        let is_first = clock.first.0 == number;
+        let waiting = &self.index.sessions[&id].waiting;
+        let is_incomplete = |number| matches!(waiting.get(&number), Some((_, Slot::Incomplete)));
+        let is_first = clock.takes_turn(now, number, is_incomplete);
+        let turn_age = Duration::from_millis(now.abs_diff(clock.turn.1));
         clock.is_fast |= progress.is_fast;
         let is_fast = clock.is_fast;
 
@@ -207,7 +233,8 @@ impl Run<'_> {
                 .retain(|it| it.peer == download.source || self.links.get(&it.peer).is_some_and(Link::is_neighbor));
         }
         let silent_for = download.silent_for.unwrap_or(progress.idle);
-        self.share_congested(download, is_first, silent_for, &mut providers);
+        // A download that has waited for its turn has asked nobody, so that silence is no peer's fault.
+        self.share_congested(download, is_first, silent_for.min(turn_age), &mut providers);
         if progress.is_large && !is_fast {
             self.share_new(is_first, silent_for, &mut providers);
         }
