@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::payload::Parts;
 use crate::{
-    base::{ranges::Ranges, sync::Unpoisoned, time::timeout},
+    base::{ranges::Ranges, sync::Unpoisoned, task, time::timeout},
     delivery::timers,
     store::{Begun, Log},
     wire::v2::Detached,
@@ -69,6 +69,8 @@ impl Unfinished {
     }
 
     /// Runs a transfer that adds to `parts`. If the transfer returns true, the kept pieces are deleted.
+    ///
+    /// The log is written by a task of its own, so that a complete payload never waits for the disk.
     pub(super) async fn run(
         &self,
         payload: &Detached,
@@ -84,8 +86,13 @@ impl Unfinished {
         parts.send_modify(|parts| parts.unverified = kept.map(|kept| kept.pieces).unwrap_or_default());
 
         let ended = CancellationToken::new();
+        let ends = ended.clone().drop_guard();
+        let storing = self.log.clone().map(|log| {
+            let task = task::spawn(store_until(log.clone(), ended.clone(), *payload, parts.subscribe()));
+            (log, task)
+        });
         let transfer = async {
-            let _ends = ended.clone().drop_guard();
+            let _ends = ends;
             transfer.await
         };
         let verify_kept = async {
@@ -96,36 +103,27 @@ impl Unfinished {
                 parts.send_modify(|parts| parts.unverified = Ranges::default());
             }
         };
-        let (is_done, (), ()) = tokio::join!(transfer, verify_kept, self.store_until(&ended, payload, parts));
+        let (is_done, ()) = tokio::join!(transfer, verify_kept);
 
         if is_done {
             std::mem::forget(interrupted);
             self.forget_in_memory(payload);
         }
-        match &self.log {
-            Some(log) if is_done => log.downloads().forget_pieces(payload).await,
-            Some(log) => log.downloads().keep_pieces(payload, received_since(parts, 0)).await,
-            None => {}
-        }
-        is_done
-    }
+        let Some((log, storing)) = storing else { return is_done };
 
-    /// Writes the pieces to the log in batches. A process can end without notice, so a slow transfer writes smaller batches.
-    async fn store_until(&self, ended: &CancellationToken, payload: &Detached, parts: &watch::Sender<Parts>) {
-        let Some(log) = &self.log else { return };
-        let mut changes = parts.subscribe();
-        let mut stored = 0;
-        loop {
-            let is_full = |it: &Parts| it.received.len() >= stored + WRITE_BATCH && !it.are_whole();
-            let batch = async { drop(timeout(timers::PIECE_WRITE_DELAY, changes.wait_for(is_full)).await) };
-            if ended.run_until_cancelled(batch).await.is_none() {
-                return;
-            }
-
-            let pieces = received_since(parts, stored);
-            stored += pieces.len();
+        if is_done {
+            let payload = *payload;
+            task::spawn(async move {
+                // A batch that is being written would bring the pieces back.
+                let _ = storing.await;
+                log.downloads().forget_pieces(&payload).await;
+            });
+        } else {
+            let _ = storing.await;
+            let pieces = received_since(&parts.borrow(), 0);
             log.downloads().keep_pieces(payload, pieces).await;
         }
+        is_done
     }
 
     /// Adds the kept pieces that pass a test.
@@ -145,9 +143,25 @@ impl Unfinished {
     }
 }
 
+/// Writes the pieces to the log in batches. A process can end without notice, so a slow transfer writes smaller batches.
+async fn store_until(log: Arc<Log>, ended: CancellationToken, payload: Detached, mut parts: watch::Receiver<Parts>) {
+    let mut stored = 0;
+    loop {
+        let is_full = |it: &Parts| it.received.len() >= stored + WRITE_BATCH && !it.are_whole();
+        let batch = async { drop(timeout(timers::PIECE_WRITE_DELAY, parts.wait_for(is_full)).await) };
+        ended.run_until_cancelled(batch).await;
+        if ended.is_cancelled() {
+            return;
+        }
+
+        let pieces = received_since(&parts.borrow(), stored);
+        stored += pieces.len();
+        log.downloads().keep_pieces(&payload, pieces).await;
+    }
+}
+
 /// The pieces in the order of their arrival, without the first `count`.
-fn received_since(parts: &watch::Sender<Parts>, count: usize) -> Pieces {
-    let parts = parts.borrow();
+fn received_since(parts: &Parts, count: usize) -> Pieces {
     let piece = |number: &u32| Some((u64::from(*number), parts.pieces[*number as usize].clone()?));
     parts.received[count..].iter().filter_map(piece).collect()
 }
@@ -161,8 +175,9 @@ struct KeepOnDrop<'a> {
 impl Drop for KeepOnDrop<'_> {
     fn drop(&mut self) {
         // A push can complete the payload, and the transfer may be dropped before it has noticed.
-        if !self.parts.borrow().are_whole() {
-            self.unfinished.keep_in_memory(*self.payload, received_since(self.parts, 0));
+        let parts = self.parts.borrow();
+        if !parts.are_whole() {
+            self.unfinished.keep_in_memory(*self.payload, received_since(&parts, 0));
         }
     }
 }

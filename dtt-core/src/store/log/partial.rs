@@ -20,7 +20,7 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// Beyond this, the oldest partial download is deleted.
+/// Beyond this, the partial download with the fewest pieces is deleted, so that photos do not displace most of a video.
 const MAX_PARTIALS: usize = 8;
 
 /// The partial downloads in a log.
@@ -62,8 +62,9 @@ impl Downloads<'_> {
             let mut partials = log.partials.lock().unpoisoned();
             let mut deleted = Vec::new();
             let index = partials.iter().position(|record| record.download.root == root).unwrap_or_else(|| {
-                if partials.len() == MAX_PARTIALS {
-                    deleted = log.downloads().piece_keys(&partials.remove(0));
+                let smallest = (0..partials.len()).min_by_key(|index| partials[*index].download.pieces.count());
+                if let Some(smallest) = smallest.filter(|_| partials.len() == MAX_PARTIALS) {
+                    deleted = log.downloads().piece_keys(&partials.remove(smallest));
                 }
                 let download = Begun { root, pieces: Default::default() };
                 partials.push(PartialRecord { download, began_ms: unix_ms() });
@@ -190,6 +191,29 @@ mod tests {
 
         log.downloads().forget_pieces(&payload).await;
         assert_eq!((log.downloads().pieces(&payload).await, log.downloads().partials()), (Vec::new(), Vec::new()));
+        log.close().await.unwrap();
+        std::fs::remove_file(path).unwrap();
+    }
+
+    #[tokio::test]
+    async fn small_downloads_do_not_displace_a_large_one() {
+        let path = std::env::temp_dir().join(format!("dtt-log-displaced-{}", std::process::id()));
+        let config = LogConfig::builder().path(Some(path.clone())).build();
+        let key = TopicKeys::new(Root::from_bytes(&[1; 32]), None).log_key();
+        let log = Log::open(&config, key).await.unwrap().unwrap();
+        let keep = async |byte: u8, count: u64| {
+            let (payload, _) = Detached::of(&vec![byte; 10 * Detached::PIECE]);
+            let pieces = (0..count).map(|number| (number, vec![byte; Detached::PIECE].into()));
+            log.downloads().keep_pieces(&payload, pieces.collect()).await;
+            payload
+        };
+
+        let video = keep(0, 5).await;
+        for photo in 1..12 {
+            keep(photo, 1).await;
+        }
+        assert_eq!(log.downloads().partials().len(), 8);
+        assert_eq!(log.downloads().pieces(&video).await.len(), 5);
         log.close().await.unwrap();
         std::fs::remove_file(path).unwrap();
     }

@@ -1,9 +1,9 @@
 //! A phone whose connections share one weak link. Its team has a keeper and four readers on fast links.
 
-use dtt_core::{Events, JoinOptions};
+use dtt_core::{Events, JoinOptions, Ticket};
 use tokio::time::{Instant, sleep};
 
-use crate::{script::*, world::*};
+use crate::{machine::lock, script::*, world::*};
 
 struct Team {
     machine: Machine,
@@ -318,7 +318,7 @@ fn two_members_without_a_dht_talk_again_right_after_a_short_outage() {
         for outage in [13.0, 16.0, 19.0, 22.0, 25.0, 28.0] {
             let machine = Machine::new(&mut world);
             machine.network.disturb_dht();
-            let ann = machine.start().await.join(&dtt_core::Ticket::random()).await;
+            let ann = machine.start().await.join(&Ticket::random()).await;
             let bob = world.peer().await.meet(&ann).await;
             sleep(seconds(10.0)).await;
 
@@ -333,5 +333,38 @@ fn two_members_without_a_dht_talk_again_right_after_a_short_outage() {
             assert_within(millis(receives(&mut events, 0..1)).await, 0..2000);
             [ann, bob].iter().for_each(Member::kill);
         }
+    });
+}
+
+/// Several downloads wait when one ends. If a later one began first, its requests would be canceled with their bytes on the way.
+#[test]
+fn a_series_of_photos_crosses_an_ordinary_mobile_link_once() {
+    simulate(async |mut world| {
+        for rate in [200_000, 100_000, 32_000] {
+            let author = world.peer().await.join(&Ticket::random()).await;
+            let machine = Machine::new(&mut world);
+            let phone = machine.start().await.meet_with(&author, JoinOptions::default()).await;
+            sleep(seconds(30.0)).await;
+
+            machine.set_weak_link(rate, 1.0);
+            let took = deliver(&author, &[phone], 20, 150_000).await;
+            assert_one_copy(took, rate, 3_000_000, 1.0);
+            assert_within(machine.weak_traffic().1 as u128, 3_000_000..3_600_000);
+        }
+    });
+}
+
+/// A download of several seconds saves its pieces on the way.
+#[test]
+fn a_slow_disk_delays_no_photo_for_a_subscriber_without_a_cursor() {
+    simulate(async |mut world| {
+        let mut took = Vec::new();
+        for is_slow in [false, true] {
+            let team = Team::new(&mut world, 0, 64_000, 1.0).await;
+            lock(&team.machine.disk).is_slow = is_slow;
+            took.push(deliver(&team.others[0], std::slice::from_ref(&team.phone), 1, 200_000).await);
+            team.end();
+        }
+        assert!(took[1] < took[0] + 0.2, "{took:?}");
     });
 }
