@@ -131,7 +131,10 @@ impl Choice<'_> {
         if !has_clear_path {
             let needed: BTreeSet<PeerId> = pending.iter().map(|id| self.main_source(id)).collect();
             let is_own_link_weak = congested.len() > 1;
-            return congested.into_iter().filter(|peer| is_own_link_weak && !needed.contains(peer)).collect();
+            // A leaf's gossip is no second copy, since the leaf sends its messages only to its host.
+            let is_leaf = |peer: &PeerId| self.links.get(peer).is_some_and(Link::is_leaf);
+            let is_superfluous = |peer: &PeerId| is_own_link_weak && !needed.contains(peer) && !is_leaf(peer);
+            return congested.into_iter().filter(is_superfluous).collect();
         }
 
         let mut superfluous = BTreeSet::new();

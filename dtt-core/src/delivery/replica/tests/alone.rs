@@ -15,6 +15,7 @@ mod lifetimes;
 mod links;
 mod node;
 mod parts;
+mod routes;
 mod searching;
 mod serving;
 mod stages;
