@@ -85,7 +85,7 @@ def test_the_forms_of_the_list(tmp_path: Path, text: str, encoding: str) -> None
         ("#N/A pump", "line 1: .*formula"),
         (",Writer,pump\nID,Role,Name", "line 1: the line has a role"),
         *((f"ID,Name\n{it},pump", "line 2: .*formula") for it in ("#N/A", '"#REF!"', "#NV", "#DIV/0!", "#¿NOMBRE?")),
-        ("#N/A", "line 1: .*formula"),
+        *((it, "line 1: .*formula") for it in ("#N/A", "#BEZUG!;pump", "#N/D!", "#ИМЯ?", "#HIÁNYZIK", "#ERROR!")),
         (f"Name,ID\n#3,{PUMP}", "line 2: the line may be a comment"),
         (f"New ID,Old ID\n{PUMP},{RETIRED}", "line 1: several columns"),
         (f"{PUMP},the pump in the north cellar{RETIRED},pump-8", f"line 1: the id {RETIRED} needs a line"),
@@ -107,6 +107,7 @@ def test_no_wrong_line_is_skipped(tmp_path: Path, text: str, cause: str) -> None
     ("text", "cause"),
     [
         (f"{PUMP} {VALVE}", "line 1: the line has several ids"),
+        (f"{PUMP},{RETIRED},removed\n{VALVE}", "line 1: the line has several ids"),
         (f"{PUMP},pump-7\n{PUMP.upper()},pump-8", "line 2: the id stands in line 1 too, under another name"),
         (f"{PUMP},Writer,pump-7{VALVE},Writer,pump-8", "line 1: .* needs a line of its own"),
         ("ID,Role,Name", "no device"),
@@ -129,6 +130,7 @@ def test_a_list_that_may_lack_a_device_stays_in_use(tmp_path: Path, line: str) -
     [
         *("Gerät,Bezeichnung", "Pump,Location", "Pump ID,Floor", "Device,Owner", "Node,IPv4", "Expected devices"),
         *("#I/O modules", "#w/o battery", "#NV site", "#TODO! the cellar", "#IMPORTANT!"),
+        *("#R/W", "#I/O", "#ADMINS!", "#OK?", "#R/O, for guests", "#重要!"),
     ],
 )
 def test_a_usual_title_or_comment_is_no_slip(tmp_path: Path, line: str) -> None:
@@ -143,6 +145,63 @@ def test_a_later_column_gives_no_role(tmp_path: Path) -> None:
     assert granted(tmp_path, content.replace(b"removed", b"")) == [PUMP, VALVE]
     with pytest.raises(dtt.InvalidArgumentError, match="line 2: the key may be removed"):
         granted(tmp_path, content)
+
+
+@pytest.mark.parametrize("role", ["removed", "owner"])
+@pytest.mark.parametrize(
+    "rest", [",dora,{}", ", {} bob", ",{};", ';dora;"{}"', ",dora {}", " {},dora", f",{{}} {VALVE}"]
+)
+def test_grant_skips_a_role_that_lacks_its_own_column(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], role: str, rest: str
+) -> None:
+    content = f"{RETIRED}{rest.format(role)}\n{PUMP}".encode()
+    assert granted(tmp_path, content) == [PUMP]
+    assert f"line 1 is skipped, since that key is listed as {role}" in capsys.readouterr().err
+    assert RETIRED in expected.decode(content)[0], "only the column of roles ends a device's alarm"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *(RETIRED + it for it in (" dora removed", "\tdora\tremoved", ",dora,Removed", ",dora (removed)")),
+        f"{RETIRED},pump #7,removed",
+        f"ID,Role\n{RETIRED},removed in May",
+    ],
+)
+def test_grant_admits_no_key_that_may_be_removed(tmp_path: Path, text: str) -> None:
+    with pytest.raises(dtt.InvalidArgumentError, match="the key may be removed"):
+        granted(tmp_path, text.encode())
+    assert list(map(str, _given_ids.listed([], str(tmp_path / "ids")))) == [RETIRED], "dtt remove takes the key"
+
+
+@pytest.mark.parametrize(
+    "rest",
+    [
+        *(f",{VALVE[:digits]}" for digits in (8, 10, 40, 47)),
+        f" {VALVE[:10]}…",
+        f",0x{VALVE[:40]}",
+        f",{VALVE[:40]},writer",
+        f" and {VALVE}",
+        f"\t{VALVE}\twriter",
+    ],
+)
+def test_no_part_of_an_id_passes_for_a_name(tmp_path: Path, rest: str) -> None:
+    (tmp_path / "ids").write_bytes(f"{PUMP}{rest}".encode())
+    for arguments, path in ([PUMP + rest], None), ([], str(tmp_path / "ids")):
+        with pytest.raises(dtt.InvalidArgumentError, match=r"is no id|may be a further id|needs a line"):
+            _given_ids.listed(arguments, path)
+
+
+@pytest.mark.parametrize("text", [f"{PUMP},writer,{{}}", f"{PUMP}, writer {{}}", f"ID,Name\n{PUMP},{{}}"])
+@pytest.mark.parametrize("name", ["0004A30B001C0530", "ann"])
+def test_a_role_or_a_title_shows_what_is_a_name(text: str, name: str) -> None:
+    assert list(map(str, _given_ids.listed([text.format(name)], None))) == [PUMP]
+
+
+@pytest.mark.parametrize("argument", [f"{VALVE},bob", f"{VALVE} {RETIRED[:6]}", "id,name"])
+def test_no_word_of_an_argument_is_ignored(argument: str) -> None:
+    with pytest.raises(dtt.InvalidArgumentError, match=r"ID 2: .* is no id"):
+        _given_ids.listed([PUMP, argument], None)
 
 
 def test_a_last_column_without_a_title_may_have_an_id() -> None:
@@ -171,6 +230,8 @@ def test_a_slip_that_hides_no_device_is_a_warning(text: str, line: int, cause: s
         f"{PUMP},{VALVE} #{RETIRED}",
         f"{PUMP}#old {RETIRED}\n,{VALVE},",
         f"'{PUMP}','writer'\n<{VALVE}> reader, x\n{RETIRED} removed, lost",
+        json.dumps({"id": f"{PUMP} {VALVE}"}),
+        f"{PUMP} # removed in May\n{VALVE},writer removed,{RETIRED}",
         f"{PUMP},{VALVE},writer\n{RETIRED},removed # lost",
         json.dumps({"id": PUMP, "topics": [{"name": "fleet", "trouble": []}]}) + f"\n{VALVE}",
     ],
@@ -209,7 +270,9 @@ def test_a_workbook_or_a_subfolder_beside_another_topics_list(tmp_path: Path) ->
         assert (len(found.problems), len(found.warnings)) == counts
 
 
-@pytest.mark.parametrize("name", [RETIRED, f"replaces {RETIRED}", f"#{RETIRED}", "0004A30B001C0530"])
+@pytest.mark.parametrize(
+    "name", [RETIRED, f"{RETIRED}-0123abcd", f"replaces {RETIRED}", f"#{RETIRED}", "0004A30B001C0530"]
+)
 def test_a_name_may_mention_an_id(name: str) -> None:
     assert expected.decode(f"{PUMP}\twriter\t{name}".encode()) == ({PUMP: name}, [], [])
 

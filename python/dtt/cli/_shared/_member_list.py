@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, cast
 
 import dtt
-from dtt.cli._shared import _files, _ids, _options
+from dtt.cli._shared import _files, _formula_errors, _ids, _options
 
 ROLES = ("owner", "admin", "writer", "reader", "removed")
 
@@ -36,12 +36,11 @@ _PLACEHOLDER = re.compile(
     r"|[\d.,]+e\+\d+"
 )
 
-#: What a spreadsheet saves for a formula that has failed, in any language: #N/A, #NV, #REF!, #NAME?, #DIV/0!.
-#: It fills a whole cell, unlike the first word of the comment "#I/O modules".
-_FAILED_FORMULA = re.compile(
-    r"#(N/A|REF!)(?= )"
-    r"|#(?!TODO|NOTE|IMPORTANT|WARNING)(\w/\w|NV|[¡¿]?[^\W\da-z]+(/0)?[!?])(?![^\t,;\"])"
-)
+#: A role as ``dtt list`` spells it, as a word anywhere after the id.
+_ROLE_WORD = re.compile(rf"""[\s,;]["']?({"|".join(ROLES)})["']?(?=[\s,;]|$)""")
+
+#: An id that was cut off, perhaps with an ellipsis or a checksum.
+_SHORT_ID = re.compile(r"[0-9a-f]{8,}(\.+|…|-[0-9a-f]{8})?")
 
 
 class Line(NamedTuple):
@@ -61,16 +60,24 @@ class Row:
     further_id: str | None = None
     """An id amid the other text, as when two lines have become one."""
     may_be_removed: bool = False
-    """Whether the row has no role, but another column says "removed"."""
+    """Whether the row has no role, but its other text says "removed"."""
+    loose_role: str = ""
+    """A role without its own column, as in "ID,dora,removed". That keeps a key out, but does not end an alarm."""
+    loose_words: Sequence[str] = ()
+    """The words after the id, if neither a role nor a title row shows that they are a name."""
 
     def keys(self) -> list[dtt.NodeId]:
         """Raises ValueError."""
         for text in self.ids:
             if not _bare(text):
                 raise ValueError("the id is empty")
-            if _FAILED_FORMULA.match(text):
+            if _formula_errors.begins(text):
                 raise ValueError(f"{text[: _ids.SHOWN]!r} is no id, but the result of a formula that has failed")
         return [_ids.parse(text) for text in self.ids]
+
+    def partial_id(self) -> str | None:
+        """A word that may be the remains of a further id, or else a serial number."""
+        return next((it for it in self.loose_words if _has_part_of_id(it) or _SHORT_ID.fullmatch(_bare(it))), None)
 
 
 @dataclass
@@ -121,15 +128,16 @@ def decode(content: bytes) -> MemberList:
     return found
 
 
-def read(text: str) -> MemberList:
+def read(text: str, is_argument: bool = False) -> MemberList:
     found = MemberList()
     # Old Windows programs end a text with Ctrl-Z.
     numbered = enumerate(re.split(r"\r\n|[\r\n]", text.replace("\x1a", " ")), 1)
     lines = [Line(number, line) for number, line in numbered if not _is_empty(line)]
     content = [line for line in lines if not _is_comment(line.text)]
 
-    # A single word, such as an argument, is a wrong id rather than a title.
-    title = _find_title(content, found) if len(lines) > 1 or re.search("[\t,;]", text) else None
+    # A single word, or an argument of one line, is a wrong id rather than a title.
+    has_columns = not is_argument and re.search("[\t,;]", text) is not None
+    title = _find_title(content, found) if len(lines) > 1 or has_columns else None
     columns = None
     if title is not None:
         lines = [line for line in lines if line.number > title.number and line.text != title.text]
@@ -158,7 +166,7 @@ def _is_empty(line: str) -> bool:
 
 def _is_comment(line: str) -> bool:
     bare = _ids.visible(line).strip().lstrip(f"{_options.AROUND},;")
-    return bare.startswith("#") and _FAILED_FORMULA.match(bare) is None
+    return bare.startswith("#") and not _formula_errors.begins(bare)
 
 
 def _may_begin_with_a_name(comment: str, columns: _Columns) -> bool:
@@ -262,7 +270,8 @@ def _json_row(number: int, fields: dict[str, object]) -> Row:
 
     # JSON can spell surrogates, which cannot be printed.
     name = str(fields.get("name") or "").encode(errors="replace").decode()
-    return Row(number, [str(fields.get("id") or "")], _role(str(fields.get("role"))), name)
+    ids = _words(str(fields.get("id") or ""))
+    return Row(number, ids or [""], _role(str(fields.get("role"))), name)
 
 
 def _follows(line: str, columns: _Columns) -> bool:
@@ -312,30 +321,59 @@ def _titled_row(line: Line, columns: _Columns, warnings: list[Line]) -> Row:
     last_cells = [cell for place, cell in enumerate(cells) if place >= width - 1 and place != columns.id]
     may_be_two_lines = len(cells) > width or re.search(r"\S[0-9a-fA-F]{64}", cells[-1]) is not None
     further_id = _further_id(last_cells) if may_be_two_lines else None
-    may_be_removed = not role and "removed" in map(_bare, cells)
+    may_be_removed = not role and _says_removed(line.text)
     return Row(line.number, [_cell(cells, columns.id)], role, name, further_id, may_be_removed)
 
 
 def _plain_row(line: Line) -> Row:
     """An id, and optionally a role and a name. Or only ids."""
-    words = [word for word in re.split(r"[\s,;]+", line.text.partition("#")[0]) if _bare(word)]
+    words = _words(line.text)
     ids = list(itertools.takewhile(_is_like_id, words))
     if len(ids) > 1:
-        role = _role(_cell(words, len(ids)))
-        return Row(line.number, ids if role else words, role)
+        # With spaces or tabs before a role, the further ids may be columns about something else, such as a gateway.
+        are_joined = all(id in line.text.split()[0] for id in ids)
+        role = _role(_cell(words, len(ids))) if are_joined else ""
+        return Row(line.number, ids if role else words, role, loose_role=_loose_role(line.text))
 
     # A spreadsheet may have empty columns on the left.
     text = re.sub(r'^([\s,;]|"")+', "", line.text) if ids else line.text.lstrip(" ")
-    separator = _separator_after_id(text)
-    id, *rest = _cells(text, separator)
+    id, *rest = _cells(text, _separator_after_id(text))
     rest = [cell for cell in rest if cell]
 
-    # Spaces and commas may be mixed, and a comment may follow any field.
-    role = _role(_cell(rest if separator else words[1:], 0))
-    if role and _bare(rest[0]).rstrip(",;") == role:
+    # A comment may follow any field.
+    role = _role(_cell(rest, 0))
+    if role and _bare(rest[0]) == role:
         del rest[0]
     further_id = _further_id(rest) if len(words) > 1 else None
-    return Row(line.number, ids or [id], role, " ".join(rest), further_id)
+
+    # Spaces and commas may be mixed.
+    first_role = role or _role(_cell(words, 1))
+    loose_words = [] if first_role else words[1:]
+    return Row(
+        line.number,
+        ids or [id],
+        role,
+        " ".join(rest),
+        further_id,
+        may_be_removed=bool(loose_words) and _says_removed(line.text),
+        loose_role=first_role or _loose_role(line.text),
+        loose_words=loose_words,
+    )
+
+
+def _words(line: str) -> list[str]:
+    return [word for word in re.split(r"[\s,;]+", line.partition("#")[0]) if _bare(word)]
+
+
+def _loose_role(line: str) -> str:
+    """The first role in a line, unless the text before that role has spaces. 0.1.11 has found a role in this way."""
+    text = _ids.visible(line).partition("#")[0]
+    found = _ROLE_WORD.search(text)
+    return found[1] if found and len(text[: found.start()].split()) == 1 else ""
+
+
+def _says_removed(line: str) -> bool:
+    return re.search(r"\bremoved\b", _bare(line)) is not None
 
 
 def _further_id(cells: list[str]) -> str | None:

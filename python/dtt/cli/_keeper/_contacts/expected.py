@@ -165,13 +165,15 @@ def decode(content: bytes) -> tuple[Devices, list[Line], list[Line]]:
     devices: Devices = {}
     rows: dict[str, Row] = {}
     for row in members.rows:
-        if row.further_id is not None and row.further_id != row.name.lower() and row.further_id not in listed:
+        # An id at the end of the name may have its checksum, or be quoted.
+        name = re.sub("-[0-9a-f]{8}$", "", row.name.lower().replace('"', ""))
+        if row.further_id is not None and row.further_id != name and row.further_id not in listed:
             # The last column may have a gateway's id. If two lines have become one, the second one's name follows.
-            if row.name.lower().endswith(f" {row.further_id}"):
+            if name.endswith(f" {row.further_id}"):
                 warnings.append(Line(row.number, f"the id {row.further_id} is taken for a part of the name"))
             else:
                 doubts.append(Line(row.number, f"the id {row.further_id} needs a line of its own"))
-        if row.role == "removed":
+        if row.role == "removed" and len(row.ids) == 1:
             continue
 
         try:
