@@ -252,6 +252,53 @@ def test_only_authors_after_the_saved_cursor_are_added(
     assert saved_at_start.cursor == cursors[1]
 
 
+@pytest.mark.parametrize("limit", ["SAMPLE_ENTRIES", "SAMPLE_BYTES"])
+@pytest.mark.parametrize("is_new", [False, True], ids=["an old keeper", "a new keeper"])
+def test_a_crash_loses_no_author_that_the_start_does_not_read(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, is_new: bool
+) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    if not is_new:
+        with shell.member() as retired:
+            retired.confirm(retired.post(b"reading"), 1, PATIENCE)
+    cursor = topic.cursor_before(0)
+    with shell.member() as busy, shell.member() as dead:
+        for author in busy, dead, busy:
+            author.confirm(author.post(b"reading"), 1, PATIENCE)
+    topic.post(b"the keeper's own")
+    with shell.member() as last:
+        last.confirm(last.post(b"reading"), 1, PATIENCE)
+    authors = set(map(str, shell.ids[-3:]))
+
+    path = tmp_path / "members" / str(topic.id)[:16]
+    path.parent.mkdir()
+    saved = Table({}, {}, cursor)
+    saved.note_message(str(shell.ids[-3]), 1, 5, 5)
+    path.write_bytes(file.encode(saved, NOW))
+    monkeypatch.setattr(stored, limit, 1)
+    listener = mock.Mock(take_span=Span, has_messages=lambda: False)
+    monkeypatch.setattr(recorder, "Listener", mock.Mock(return_value=listener))
+
+    # The keeper is killed again before it has read on.
+    recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)
+    assert file.decode(path.read_bytes())[0].cursor == cursor
+
+    with contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path, has_run_before=True)) as contacts:
+        contacts.read_log_if_due(topic.stats().stored_bytes)
+        eventually(lambda: contacts.table.cursor == topic.cursor_before(0), "the keeper reads on")
+        found = contacts.members("ticket", Expected(), NOW)
+    assert ({row.id for row in found.rows}, found.problem) == (authors, None)
+    assert file.decode(path.read_bytes())[0].contacts(NOW).keys() == authors
+
+
+def test_a_log_that_does_not_know_the_saved_cursor_brings_no_retired_author_back(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    topic.post(b"reading")
+    end = topic.cursor_before(0)
+    assert list(stored.all_authors(topic, 0, end)) == [str(shell.ids[0])]
+    assert stored.all_authors(topic, end + 2**30, end + 2**31) == {}
+
+
 @pytest.mark.parametrize("cursor", [0, 2**63 - 1, 2**63, -1])
 def test_the_cursor_is_saved_in_a_kind_of_line_that_0_1_10_knows(cursor: int) -> None:
     content = file.encode(Table({}, {}, cursor), NOW)

@@ -108,31 +108,39 @@ class Recorder:
     def _add_forgotten(self, known: set[str], saved_cursor: int) -> None:
         """Compares the saved contacts with the ends of the log, since reading all of it would take too long.
 
-        A crash loses the members of its last minute, who follow the saved cursor. An unknown author before that cursor
-        is one whom the operator has deleted. But another log may have replaced the one that the cursor comes from. An
-        unknown author at the oldest end then shows that the contacts do not cover this log. If that log has
-        messages between its sampled ends, nothing shows that the contacts have their authors.
+        A crash loses the members of its last minute, who follow the saved cursor. If that minute has more messages than
+        the start reads, a thread reads them later. An unknown author before the saved cursor is one whom the operator
+        has deleted.
+
+        But another log may have replaced the one that the cursor comes from. An unknown author at the oldest end then
+        shows that the contacts do not cover this log. If that log has messages between its sampled ends, nothing shows
+        that the contacts have their authors.
         """
         end = self.topic.cursor_before(0)
         before_newest = self.topic.cursor_before(stored.SAMPLE_ENTRIES)
         if stored.is_of_this_log(self.topic, saved_cursor):
-            authors = stored.sample_later_authors(self.topic, max(saved_cursor, before_newest))
+            newest = stored.sample_later_authors(self.topic, max(saved_cursor, before_newest))
+            authors = newest.authors
+            if self._has_messages_in((saved_cursor, before_newest), (newest.reached, end)):
+                self._log.recover_after(saved_cursor)
         else:
             oldest = stored.sample_authors(self.topic, 0)
             newest = stored.sample_authors(self.topic, before_newest)
             authors = oldest.authors | newest.authors
             # If the log was empty at the last save, a crash explains the newest authors.
             explained = known | set(newest.authors) if saved_cursor == 0 else known
-            unread_parts = (oldest.reached, before_newest), (newest.reached, end)
-            has_unread = any(stored.has_messages_between(self.topic, *part) for part in unread_parts)
+            has_unread = self._has_messages_in((oldest.reached, before_newest), (newest.reached, end))
             # A new keeper that is killed in its first minute may have stored many messages.
             is_other_log = saved_cursor != 0
             if (is_other_log and has_unread) or oldest.authors.keys() - explained:
                 self._saver.note_loss()
+            elif has_unread:
+                self._log.recover_after(saved_cursor)
 
-        present = known | set(self.table.contacts(int(time.time())))
-        forgotten = {author: contact for author, contact in authors.items() if author not in present}
-        self.table.add_earlier(Table(forgotten, {}))
+        self._log.add_unknown(authors)
+
+    def _has_messages_in(self, *parts: tuple[int, int]) -> bool:
+        return any(after < last and stored.has_messages_between(self.topic, after, last) for after, last in parts)
 
     def _start_reading(self, *spans: Span) -> threading.Thread:
         """Reads in a thread, so that a disk which hangs does not stop the keeper's main loop."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import itertools
 import threading
 import time
+from datetime import datetime
 from typing import NamedTuple
 
 import dtt
@@ -43,8 +44,7 @@ def sample_authors(topic: blocking.Topic, after: int) -> Sample:
             if not isinstance(entry, dtt.Received) or entry.author is None or entry.sent_at is None:
                 continue
 
-            sent_at = min(int(entry.sent_at.timestamp()), now)
-            authors[str(entry.author)] = Contact(sent_at, sent_at, sent_at, entry.session)
+            authors[str(entry.author)] = _contact(entry.sent_at, entry.session, now)
             reached = entry.cursor or reached
             size += len(entry.content)
             if size >= SAMPLE_BYTES:
@@ -52,11 +52,32 @@ def sample_authors(topic: blocking.Topic, after: int) -> Sample:
     return Sample(authors, reached)
 
 
-def sample_later_authors(topic: blocking.Topic, cursor: int) -> dict[str, Contact]:
-    """The authors of :func:`sample_authors`, but an older copy of the log, which does not know the cursor, has none."""
+def sample_later_authors(topic: blocking.Topic, cursor: int) -> Sample:
+    """Like :func:`sample_authors`, but an older copy of the log, which does not know the cursor, has no authors."""
     with topic.stored_after(cursor) as entries:
         is_unknown = isinstance(next(entries, None), dtt.Lagged)
-    return {} if is_unknown else sample_authors(topic, cursor).authors
+    return Sample({}, cursor) if is_unknown else sample_authors(topic, cursor)
+
+
+def all_authors(topic: blocking.Topic, after: int, last: int) -> dict[str, Contact]:
+    """The authors of the messages after the first cursor, and up to the second one. That may take long."""
+    now = int(time.time())
+    authors: dict[str, Contact] = {}
+    with topic.stored_after(after) as entries:
+        for entry in entries:
+            # A log that does not know the first cursor begins with earlier messages.
+            if not isinstance(entry, dtt.Received) or entry.cursor is None or entry.cursor <= after:
+                continue
+            if entry.cursor > last:
+                break
+            if entry.author is not None and entry.sent_at is not None:
+                authors[str(entry.author)] = _contact(entry.sent_at, entry.session, now)
+    return authors
+
+
+def _contact(sent_at: datetime, session: int | None, now: int) -> Contact:
+    seen = min(int(sent_at.timestamp()), now)
+    return Contact(seen, seen, seen, session)
 
 
 def has_messages_between(topic: blocking.Topic, after: int, last: int) -> bool:
@@ -80,6 +101,8 @@ class LogReader:
         self._table = table
         self._cursor = topic.cursor_before(0)
         table.cursor = self._cursor
+        #: The cursor after which the table may lack authors of an earlier run, if it may.
+        self._forgotten_after: int | None = None
         #: Whether the cursor is that of a span's last message. Otherwise the reader may have overtaken the events, and
         #: the next span may begin before the cursor.
         self._is_at_end_of_span = False
@@ -90,12 +113,27 @@ class LogReader:
         self._uncounted = 0
         self._is_closed = False
 
+    def recover_after(self, cursor: int) -> None:
+        """Lets the first :meth:`advance` add the authors of an earlier run that follow this cursor."""
+        self._forgotten_after = cursor
+        # If the keeper ends before that, its next start has to read this part again.
+        self._table.cursor = cursor
+
+    def add_unknown(self, authors: dict[str, Contact]) -> None:
+        """Adds those authors of an earlier run that the table lacks."""
+        known = {*self._table.contacts(int(time.time())), str(self._own_id)}
+        unknown = {author: contact for author, contact in authors.items() if author not in known}
+        self._table.add_earlier(Table(unknown, {}))
+
     def advance(self, span: Span) -> None:
         """Goes on to the span's last message. If the span is empty, it goes on to the end of the log."""
         with self._lock:
             span.is_taken = True
             self._uncounted = span.count
         try:
+            if self._forgotten_after is not None:
+                self.add_unknown(all_authors(self._topic, self._forgotten_after, self._cursor))
+                self._forgotten_after = None
             self._pass(span)
             self._table.cursor = self._cursor
         finally:
