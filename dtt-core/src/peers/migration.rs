@@ -59,10 +59,13 @@ pub(crate) async fn close_unmoved(peers: &Peers, connections: &Connections) -> b
         // Acknowledgments of earlier packets may still arrive over the old network.
         sleep(timers::MIGRATION_DELAY + connection.round_trip().unwrap_or_default()).await;
         let has_answered = answers(peers, connection).await;
-        if !has_answered {
+
+        // The old address is still there, so the connection may yet recover. The failure detector decides about one with a request.
+        let is_kept = has_answered || peers.usage().has_unrepeatable(&connection.remote_id());
+        if !is_kept {
             close(peers, connection);
         }
-        has_answered
+        is_kept
     };
     let are_kept = join_all(connections.all().iter().map(check)).await;
     !are_kept.is_empty() && !are_kept.contains(&true)
