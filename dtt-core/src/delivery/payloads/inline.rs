@@ -96,7 +96,7 @@ pub(crate) async fn read(
     let content = parts.borrow().whole.clone();
     match content.filter(|content| Detached::of(content).0 == *payload) {
         Some(content) => Transfer::Whole(content),
-        // A stored piece may be the corrupt one. Those are deleted now, so a retry downloads everything.
+        // A stored piece may be the corrupt one. Those are being deleted, so a later request downloads everything.
         None if is_resumed => Transfer::Part,
         None => Transfer::Wrong,
     }

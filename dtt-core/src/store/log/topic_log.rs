@@ -50,10 +50,9 @@ use crate::{
     },
 };
 
-/// The limit on pending bytes, in memory and in the journal, is a quarter of the room that the log has left, clamped to this range.
-///
-/// redb may round an entry up to twice its size, and grows its file by doubling. So a full log alone can take four times its size. A
-/// commit comes before the trimming, so the pending bytes of a full log have to fit into the 4 MiB that the files may take beyond that.
+/// The limit on pending bytes, in memory and in the journal, is a quarter of the log's size, clamped to this range. A commit comes before
+/// the trimming, so the files have to hold the pending bytes beside a full log. The limit must not shrink as the log fills: while the disk
+/// stalls, the pending bytes may be the only copy of their messages.
 const MAX_PENDING: u64 = 16 << 20;
 const MIN_PENDING: u64 = 256 << 10;
 
@@ -214,11 +213,6 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// The size of the entries that are on disk.
-    pub(super) fn stored_bytes(&self) -> u64 {
-        self.metadata.bytes.saturating_sub(self.pending_bytes)
-    }
-
     /// Each position after this one that was assigned has an entry.
     pub(super) fn last_removed(&self) -> u64 {
         self.held.sessions.values().filter_map(Session::trimmed_at).fold(self.progress.forgotten, u64::max)
@@ -440,25 +434,17 @@ impl Log {
     }
 
     fn max_pending(&self) -> u64 {
-        // While the disk fails, the buffer may have the only copy of a message. Keeping messages comes before the size of the files.
-        let stored = if self.is_failing() { 0 } else { self.lock().stored_bytes() };
-        let room = self.size.saturating_sub(stored);
-        (room / 4).clamp(MIN_PENDING, MAX_PENDING)
+        (self.size / 4).clamp(MIN_PENDING, MAX_PENDING)
     }
 
     /// Whether the pending bytes are below their limit.
     pub(crate) fn has_capacity(&self) -> bool {
-        let max_pending = self.max_pending();
-        self.lock().pending_bytes < max_pending
+        self.lock().pending_bytes < self.max_pending()
     }
 
     /// Waits for capacity to publish. Fails if there is none and the next commit fails.
     pub(crate) async fn wait_for_capacity(&self) -> Result<()> {
-        let is_journal_full = || {
-            let max_pending = self.max_pending();
-            self.journal.lock().unpoisoned().len() >= max_pending
-        };
-        while !self.has_capacity() || is_journal_full() {
+        while !self.has_capacity() || self.journal.lock().unpoisoned().len() >= self.max_pending() {
             let commits = self.status.borrow().commits;
             self.flush_after(commits).await?;
         }

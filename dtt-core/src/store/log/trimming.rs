@@ -123,7 +123,7 @@ impl<'a> Scan<'a> {
 
         let state = log.lock();
         let expired = state.progress.retention.expired(log.time(&state), log.keep_ms);
-        let stored = state.stored_bytes();
+        let stored = state.metadata.bytes.saturating_sub(state.pending_bytes);
         if expired.is_none() && stored <= log.size {
             return None;
         }

@@ -45,11 +45,30 @@ async fn peak_of_burst(world: &mut World, log_size: usize, message_size: usize) 
 fn a_burst_keeps_the_files_within_their_limit() {
     simulate(async |mut world| {
         for (log_size, message_size) in
-            [(20_000, 125_000), (20_000, MIB), (250_000, 4_100), (MIB, 4_100), (7_000_000, 8_100)]
+            [(20_000, 125_000), (20_000, MIB), (250_000, 4_100), (MIB, 4_100), (7_000_000, 17_000)]
         {
             let peak = peak_of_burst(&mut world, log_size, message_size).await;
             let limit = 4 * log_size.max(message_size) + 4 * MIB;
             assert!(peak <= limit, "messages of {message_size} bytes in a log of {log_size}: the files have {peak}");
+        }
+    });
+}
+
+/// While a disk stalls, the write buffer may have the only copy of a message. So a full log must not save disk space by a smaller buffer.
+#[test]
+fn a_full_log_buffers_as_much_as_an_empty_one() {
+    simulate(async |mut world| {
+        for earlier in [0, 170] {
+            let machine = Machine::new(&mut world);
+            let options = with_options("log.path=/log,log.size=16MiB");
+            let author = machine.start().await.join_with(&Ticket::random(), options).await;
+            author.publish(numbered(0..earlier, 100_000)).await;
+            sleep(seconds(10.0)).await;
+
+            lock(&machine.disk).is_slow = true;
+            // A flush of the slow disk takes 200 ms or more, and these messages fit into a quarter of the log.
+            assert_within(millis(author.publish(numbered(0..30, 100_000))).await, 0..200);
+            author.kill();
         }
     });
 }
