@@ -61,8 +61,8 @@ fn a_log_that_is_moved_back_after_a_start_on_a_full_disk_finds_its_side_files() 
         let author = move_and_open(&machine, &ticket, "/second/log", "/first/log").await;
         assert_eq!(stored(&author).await, [0, 1, 2]);
         author.exit().await;
-        let is_in_first_place = |path: &PathBuf| path.starts_with("/first");
-        let left = Vec::from_iter(lock(&machine.disk).paths().cloned().filter(is_in_first_place));
+        let is_in_first_place = |path: &&PathBuf| path.starts_with("/first");
+        let left = Vec::from_iter(lock(&machine.disk).paths().filter(is_in_first_place).cloned());
         assert_eq!(left, [PathBuf::from("/first/log")]);
     });
 }
