@@ -40,6 +40,8 @@ pub(crate) struct Trace {
     pub(crate) lookups: Vec<Lookup>,
     pub(crate) contacts: Vec<Contact>,
     pub(crate) failures: Vec<Failure>,
+    /// The whole times in which a connection could carry no packet.
+    pub(crate) silences: Vec<Failure>,
     pub(crate) incidents: Vec<Incident>,
     /// Each rebuild of a log, with the member and the time.
     pub(crate) rebuilds: Vec<(usize, Duration)>,
@@ -439,6 +441,12 @@ impl Trace {
     pub(crate) fn failed_to_reach(&self, process: usize, time: Range<Duration>) -> impl Iterator<Item = usize> {
         let failures = self.failures.iter().filter(move |it| self.processes[process].id == Some(it.peer));
         failures.filter(move |it| it.time.start <= time.end && time.start <= it.time.end).map(|it| it.machine)
+    }
+
+    /// Whether a member's connection to a process was broken already before this time, and until its end.
+    pub(crate) fn was_broken(&self, member: usize, process: usize, time: Range<Duration>) -> bool {
+        let is_between_them = |it: &&Failure| it.machine == member && self.processes[process].id == Some(it.peer);
+        self.silences.iter().filter(is_between_them).any(|it| it.time.start <= time.start && time.end <= it.time.end)
     }
 
     /// The samples up to this time.

@@ -51,7 +51,11 @@ impl Model<'_> {
         let is_reachable = trace.was_sound(process, time.clone())
             && trace.was_sound(neighbor, time.clone())
             && !trace.failed_to_reach(neighbor, time.clone()).any(|member| member == own.member);
-        was_neighbor && is_reachable || trace.were_neighbors(process, neighbor, time)
+        // replication.md: a source has failed when "the failure detector has declared it dead". The path may have broken before the
+        // call, as a tunnel does whose forwarder is killed. The loss of such a neighbor is no eviction.
+        let is_dead = trace.was_broken(own.member, neighbor, time.clone())
+            && trace.lost_neighbor(process, neighbor, time.clone());
+        was_neighbor && is_reachable && !is_dead || trace.were_neighbors(process, neighbor, time)
     }
 
     /// A keeper that was linked to a process when a call began, if no keeper can have answered that call.

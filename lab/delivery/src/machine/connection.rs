@@ -212,8 +212,11 @@ impl Side {
                 if lock(&self.socket.state).status != Status::Killed {
                     network.note_failure(network.begin_attempt(), self.socket.machine, from.id);
                 }
+                let since = Instant::now();
                 let healed = changed.wait_for(|()| self.socket.reaches(&from.socket, self.is_tunneled));
-                if timeout(IDLE_TIMEOUT, healed).await.is_err() {
+                let has_healed = timeout(IDLE_TIMEOUT, healed).await.is_ok();
+                network.note_silence(self.socket.machine, from.id, since);
+                if !has_healed {
                     return self.end(Closed::Lost);
                 }
             }

@@ -175,6 +175,7 @@ pub(super) struct State {
     contacts: Vec<Contact>,
     /// A dial has `None` until a handshake goes unanswered, and again once it has succeeded.
     pub(super) failures: Vec<Option<Failure>>,
+    silences: Vec<Failure>,
     pub(super) is_dht_disturbed: bool,
     /// What each lookup takes beside its round trips.
     pub(super) lookup_delay: Duration,
@@ -306,6 +307,16 @@ impl Network {
 
     pub(crate) fn failures(&self) -> Vec<Failure> {
         lock(&self.state).failures.iter().flatten().cloned().collect()
+    }
+
+    pub(crate) fn silences(&self) -> Vec<Failure> {
+        lock(&self.state).silences.clone()
+    }
+
+    /// A connection has carried no packet from `since` until now.
+    pub(super) fn note_silence(&self, machine: usize, peer: EndpointId, since: Instant) {
+        let time = since - self.start..self.start.elapsed();
+        lock(&self.state).silences.push(Failure { machine, peer, time });
     }
 
     /// Returns the number of an attempt to reach a node.

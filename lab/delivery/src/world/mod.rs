@@ -178,6 +178,7 @@ impl World<'_> {
         trace.reached = self.network.reached();
         trace.contacts = self.network.contacts();
         trace.failures = self.network.failures();
+        trace.silences = self.network.silences();
         trace.lookups = self.network.lookups();
     }
 

@@ -371,6 +371,11 @@ fn an_evicted_neighbor_stays_a_source_until_a_dial_fails() {
     assert_eq!(evicting(11_000).violated(), NONE);
     let failure = Failure { machine: 1, peer: key(0), time: seconds(12)..seconds(12) };
     assert_eq!(evicting(11_500).with(|run| run.trace.failures.push(failure)).violated(), NONE);
+
+    let silent =
+        |time| evicting(11_500).with(|run| run.trace.silences.push(Failure { machine: 1, peer: key(0), time }));
+    assert_eq!(silent(seconds(10)..seconds(13)).violated(), NONE);
+    assert_eq!(silent(seconds(10)..Duration::from_millis(11_200)).violated(), ["values answers"]);
 }
 
 #[test]
