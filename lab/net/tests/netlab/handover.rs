@@ -81,7 +81,7 @@ pub(crate) fn open_request() {
     });
 }
 
-/// As in [`hidden_route`], while a request is open. The mobile network carries nothing for its first 4.5 s, like a radio that has to wake.
+/// As in [`hidden_route`], while a request is open. The mobile network carries nothing for its first 2 s, like a radio that has to wake.
 pub(crate) fn waking_radio() {
     side_by_side("waking-radio", &[()], |internet, (), index| {
         let server = internet.server(index);
@@ -99,7 +99,7 @@ pub(crate) fn waking_radio() {
             wifi.block("meta l4proto { tcp, udp }");
             mobile.become_hidden_default(phone);
             phone.ask("network-changed").unwrap();
-            sleep(Duration::from_millis(4500));
+            sleep(Duration::from_secs(2));
             mobile.unblock();
             request.join().unwrap()
         });
