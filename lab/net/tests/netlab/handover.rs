@@ -81,15 +81,16 @@ pub(crate) fn open_request() {
     });
 }
 
-/// As in [`hidden_route`], while a request is open. The mobile network carries nothing for its first 2 s, like a radio that has to wake.
+/// Wi-Fi loses its uplink while a request is open, and the phone can see its routing table. The mobile network carries nothing for its
+/// first 2 s, like a radio that has to wake.
 pub(crate) fn waking_radio() {
     side_by_side("waking-radio", &[()], |internet, (), index| {
         let server = internet.server(index);
         let (phone, wifi) = internet.member(index + 1, Ipv4, &NO_RELAY);
         let mobile = internet.network(index + 2, Ipv4);
         mobile.connect_as_spare(&phone);
-        wifi.become_hidden_default(&phone);
-        let mut swarm = settle([server, phone], "waking radio");
+        let mut swarm = found(server, "waking radio");
+        assert!(admit(&mut swarm, phone).is_some());
 
         let [server, phone] = swarm.peers_mut() else { unreachable!("the swarm has two peers") };
         let answer = scope(|scope| {
@@ -97,7 +98,8 @@ pub(crate) fn waking_radio() {
             sleep(Duration::from_secs(1));
             mobile.block("meta l4proto { tcp, udp }");
             wifi.block("meta l4proto { tcp, udp }");
-            mobile.become_hidden_default(phone);
+            let route = format!("route add default via 172.16.{}.1 metric 50", index + 2);
+            phone.host().namespace().ip(&route).unwrap();
             phone.ask("network-changed").unwrap();
             sleep(Duration::from_secs(2));
             mobile.unblock();
