@@ -182,7 +182,10 @@ impl Client {
 
     /// The watch of the peer takes the connection, and reports a failure.
     pub(super) async fn dial(self) {
-        let _ = timeout(timers::LINK_LINGER, self.control.peers.dial_anew(self.peer)).await;
+        let has_restarted = timeout(timers::LINK_LINGER, self.control.peers.dial_anew(self.peer)).await;
+        if has_restarted.unwrap_or(false) {
+            self.delivery.update(|replica| replica.note_restart(self.task.peer));
+        }
     }
 
     /// Fetches messages. The response may be silent for `limit`.

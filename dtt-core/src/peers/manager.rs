@@ -395,10 +395,22 @@ impl Peers {
             .boxed()
     }
 
-    /// Like [`Peers::dial`], for a caller that waits only briefly. An older dial repeats its packets too rarely for that caller.
-    pub(crate) fn dial_anew(&self, peer: EndpointId) -> Dial {
+    /// Like [`Peers::dial`], for a caller that waits only briefly. An older dial repeats its packets too rarely for that caller, and the
+    /// failure detector takes too long to end the connection to a killed process. Returns whether such a connection has been superseded.
+    pub(crate) async fn dial_anew(&self, peer: EndpointId) -> bool {
         self.with(&peer, Entry::retire_old_dial);
-        self.dial(peer, DialPriority::Waiting)
+        let Some(present) = self.connection_to(&peer) else {
+            self.dial(peer, DialPriority::Waiting).await;
+            return false;
+        };
+
+        let dial = async {
+            let has_newer = self.connection_to(&peer).is_some_and(|newest| newest.number > present.number);
+            let peers = self.clone();
+            let begin = || async move { peers.connect_again(peer, DialRoute::Addresses).await }.boxed();
+            has_newer || self.dial_by(peer, DialRoute::Addresses, begin).await
+        };
+        predecessor::has_successor(&present.connection, self.is_suspected(&peer), dial).await
     }
 
     /// Waits until [`Peers::dial`] would take a cached peer.

@@ -45,6 +45,15 @@ pub(super) async fn is_replaced(older: &Connection, new: &Connection) -> bool {
         && older.close_reason().is_none()
 }
 
+/// Whether the peer has restarted without this node's noticing: it is silent on the present connection, and answers a new dial.
+/// The silent connection ends later, by [`is_replaced`].
+pub(super) async fn has_successor(present: &Connection, is_suspected: bool, dial: impl Future<Output = bool>) -> bool {
+    let (received, _) = frames(present);
+    let is_silent = is_suspected || !is_alive(present, present).await;
+    // A connection that has answered during the dial was only slow.
+    is_silent && dial.await && frames(present).0 == received
+}
+
 /// Frames received and datagrams sent so far.
 fn frames(connection: &Connection) -> (u64, u64) {
     let counters = connection.counters();

@@ -147,18 +147,25 @@ impl CatchUp {
         let is_reachable_keeper = link.is_keeper() && link.state() != LinkState::Unreachable;
         let is_awaited_keeper = || self.needs_listed_keepers(sources) && self.is_worth_waiting_for(sources, peer);
         let is_keeper = is_reachable_keeper || is_awaited_keeper();
+        // The failure detector's verdict may be about a process that was killed before the call, whose dial then finds the next one.
+        let awaits_dial = || !link.is_failing() && self.asks_suspect(sources, peer);
         (is_keeper || self.counts_on(link))
             && (link.is_neighbor() || !sources.is_paused)
             && !self.has_answer(link)
-            && !link.has_failed(self.since)
+            && (!link.has_failed(self.since) || awaits_dial())
+    }
+
+    /// Whether a call still waits for a listed keeper, even if that keeper seems to be gone.
+    fn asks_suspect(&self, sources: &Sources<'_>, peer: &PeerId) -> bool {
+        let is_in_time = self.suspects_until.is_none_or(|until| sources.now < until);
+        self.is_of_call && is_in_time && sources.directory.get(peer).is_some()
     }
 
     /// Whether a listed keeper may answer. A suspected keeper may have restarted behind a NAT, so each call gives it a short time. For other
     /// catch-ups, another member's failed dial suffices to give the keeper up if some keeper has answered.
     fn is_worth_waiting_for(&self, sources: &Sources<'_>, peer: &PeerId) -> bool {
         let Sources { now, directory, links, .. } = *sources;
-        let asks_suspects = self.is_of_call && self.suspects_until.is_none_or(|until| now < until);
-        let is_asked_suspect = asks_suspects && directory.get(peer).is_some();
+        let is_asked_suspect = self.asks_suspect(sources, peer);
         let may_be_first_keeper = || !self.has_keeper(links) && directory.may_answer_own_dial(now, peer);
         is_asked_suspect || directory.unsuspected().any(|keeper| keeper == *peer) || may_be_first_keeper()
     }

@@ -213,7 +213,8 @@ pub(crate) enum Action {
     },
     /// Tests the speed of this node's link with a burst to a peer, and passes the result to `Replica::note_burst`.
     Burst(TaskId),
-    /// Dials a keeper, even if an earlier dial is still waiting for an answer.
+    /// Dials a keeper, even if an earlier dial is still waiting for an answer. A connected keeper is dialed only if its connection is
+    /// silent. If that dial succeeds, `Replica::note_restart` follows.
     Dial(TaskId),
     /// Ends the task with this number.
     Cancel(u64),

@@ -41,6 +41,56 @@ fn sync_and_values_reach_a_restarted_server_that_cannot_dial_the_phones() {
     });
 }
 
+/// Bob's connection still leads to the killed process. If he has published, his failure detector is already waiting for that process.
+#[test]
+fn sync_and_values_reach_a_server_that_was_killed_and_has_restarted_since() {
+    simulate_seeds(1..3, async |mut world| {
+        for publishes in [false, true] {
+            for pause in [0.1, 0.7, 1.0, 1.2, 1.4, 2.0, 3.0, 5.0, 20.0] {
+                let ann = Machine::new(&mut world).found().await;
+                let bob = Machine::new(&mut world).meet(&ann).await;
+                let machine = Machine::new(&mut world);
+                let server = machine.meet(&ann).await;
+                sleep(seconds(10.0)).await;
+                assert!(sync(&bob).await);
+                server.kill();
+                if publishes {
+                    bob.publish(numbered(0..1, 10)).await;
+                }
+                sleep(seconds(pause)).await;
+
+                for phone in [&ann, &bob] {
+                    phone.peer.process.set_nat(Some(Nat::Symmetric));
+                }
+                let server = machine.start().await.join_with(&ann.ticket(), with_log()).await;
+                server.publish(numbered(1..2, 10)).await;
+                set(&server, "plan", "new").await.unwrap();
+
+                let (is_complete, table) = tokio::join!(sync(&bob), values(&bob));
+                assert!(is_complete, "{publishes}, {pause}");
+                assert_eq!(table.unwrap(), "plan=new", "{publishes}, {pause}");
+                assert_eq!(bob.topic.stats().received, 1, "{publishes}, {pause}");
+                for member in [ann, bob, server] {
+                    member.kill();
+                }
+            }
+        }
+    });
+}
+
+/// A dead keeper's address is dialed while the failure detector is waiting, so the call takes no longer than the detector's verdict.
+#[test]
+fn a_killed_server_delays_a_sync_by_less_than_four_seconds() {
+    simulate(async |mut world| {
+        let ann = Machine::new(&mut world).found().await;
+        let bob = Machine::new(&mut world).meet(&ann).await;
+        let server = Machine::new(&mut world).meet(&bob).await;
+        sleep(seconds(10.0)).await;
+        server.kill();
+        assert_within(millis(async { assert!(sync(&bob).await) }).await, 0..4000);
+    });
+}
+
 #[test]
 fn a_full_or_paused_teammate_blocks_a_sync_only_while_no_keeper_works() {
     simulate(async |mut world| {

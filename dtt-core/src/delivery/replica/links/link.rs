@@ -259,6 +259,11 @@ impl Link {
         self.failed_at = stamp;
     }
 
+    /// Another process of the peer has answered, so the failures of its earlier process no longer count.
+    pub(crate) fn declare_alive(&mut self) {
+        self.failed_at = 0;
+    }
+
     pub(crate) fn become_neighbor(&mut self, stamp: Stamp) {
         self.reasons.insert(Reason::Neighbor);
         self.become_source(stamp);

@@ -209,15 +209,14 @@ impl Replica {
     }
 
     /// Begins the catch-up of a `sync` or `values`. The call waits only briefly for a keeper that does not respond. That keeper may have
-    /// just restarted, so neither a backoff nor an earlier dial may delay the question.
+    /// just restarted, so no backoff, earlier dial or connection to its killed process may delay the question.
     pub(super) fn catch_up_for_call(&mut self, since: Stamp, scope: Scope) -> CatchUp {
         let catch_up = CatchUp::of_call(since, scope);
         if self.is_paused || !catch_up.needs_listed_keepers(&self.sources()) {
             return catch_up;
         }
 
-        let is_unconnected = |keeper: &PeerId| !self.links.get(keeper).is_some_and(Link::is_connected);
-        for keeper in self.directory.others().filter(is_unconnected).collect::<Vec<_>>() {
+        for keeper in self.directory.others().collect::<Vec<_>>() {
             if self.links.get(&keeper).is_some_and(Link::is_failing) {
                 self.restart(keeper);
             }

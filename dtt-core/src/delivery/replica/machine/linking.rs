@@ -86,6 +86,14 @@ impl Replica {
         self.run_by(self.now);
     }
 
+    /// A peer has answered a dial, while the connection that its watches use is silent. The watches move to the new connection.
+    pub(crate) fn note_restart(&mut self, peer: PeerId) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.declare_alive();
+        self.directory.note_response(&peer);
+        self.redial(peer);
+    }
+
     /// All reasons for which a link is open.
     fn reasons(&self, peer: &PeerId) -> Reasons {
         let Some(link) = self.links.get(peer) else { return Reasons::default() };
