@@ -41,8 +41,11 @@ pub(crate) trait Facts {
     /// Whether a keeper has ever had it on its disk.
     fn is_stored(&self) -> bool;
 
-    /// How many keepers have it, and are connected now.
-    fn connected_stores(&self) -> usize;
+    /// Whether a keeper has it, and is connected now.
+    fn has_connected_store(&self) -> bool;
+
+    /// How many such keepers are known to have [separate logs](super::links::Link::has_separate_log).
+    fn separate_stores(&self) -> usize;
 
     /// Whether a keeper that is gone may count as one store.
     fn counts_earlier_store(&self) -> bool;
@@ -73,8 +76,9 @@ pub(crate) trait Facts {
 pub(crate) fn judge(facts: &impl Facts, quorum: Quorum) -> State {
     let needs_named = quorum == Quorum::Named && facts.has_named_keepers();
     match quorum {
-        Quorum::Keepers(stores) if facts.connected_stores() >= stores => State::Stored,
+        Quorum::Keepers(1) if facts.has_connected_store() => State::Stored,
         Quorum::Keepers(1) if facts.counts_earlier_store() && facts.is_stored() => State::StoredEarlier,
+        Quorum::Keepers(stores) if facts.separate_stores() >= stores => State::Stored,
         Quorum::Keepers(_) => State::Pending,
 
         _ if needs_named && facts.is_stored_by_named() => State::Stored,

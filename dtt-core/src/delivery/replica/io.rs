@@ -143,6 +143,8 @@ pub(crate) struct OpenLink {
     pub(crate) generation: Stamp,
     pub(crate) is_neighbor: bool,
     pub(crate) is_keeper: bool,
+    /// Whether the peer is a keeper that counts toward a confirmation by several keepers.
+    pub(crate) has_separate_log: bool,
     pub(crate) kind: NeighborKind,
     /// Whether the peer is no neighbor, and is in the directory of keepers or in `delivery.keepers`.
     pub(crate) is_listed: bool,
@@ -157,6 +159,8 @@ pub(crate) struct Demand {
     pub(crate) awaits_keepers: bool,
     /// A call waits for those in `delivery.keepers`.
     pub(crate) awaits_named_keepers: bool,
+    /// A call waits for two keepers or more.
+    pub(crate) adds_up_keepers: bool,
     /// A neighbor passes no values on, so the links to the keepers stay open.
     pub(crate) follows_keepers: bool,
     /// The peers that have asked to be watched.

@@ -315,6 +315,12 @@ impl Messages<'_> {
     fn undelivered(&self) -> Ranges {
         self.evidence.undelivered(self.id, &self.unstored)
     }
+
+    /// The links to the keepers that acknowledge all of the messages.
+    fn linked_stores(&self) -> impl Iterator<Item = &Link> {
+        let links = self.evidence.links.active_remote().map(|(_, link)| link);
+        links.filter(|link| link.is_keeper() && unacknowledged(link, self.id, self.numbers).is_empty())
+    }
 }
 
 impl Facts for Messages<'_> {
@@ -322,10 +328,16 @@ impl Facts for Messages<'_> {
         self.unstored.is_empty()
     }
 
-    fn connected_stores(&self) -> usize {
-        let has_stored = |link: &Link| link.is_keeper() && unacknowledged(link, self.id, self.numbers).is_empty();
-        let others = self.evidence.links.active_remote().filter(|(peer, _)| !self.queried.contains(*peer));
-        self.queried.len() + others.filter(|(_, link)| has_stored(link)).count()
+    fn has_connected_store(&self) -> bool {
+        !self.queried.is_empty() || self.linked_stores().next().is_some()
+    }
+
+    /// The queried keepers were all listed before the query, and have all answered after it, so they have run at the same time. Nothing
+    /// shows that for a queried keeper and a linked one, so the two kinds do not add up.
+    fn separate_stores(&self) -> usize {
+        let newest = self.evidence.links.newest_keeper_met_at();
+        let linked = self.linked_stores().filter(|link| link.has_separate_log(newest));
+        linked.count().max(self.queried.len())
     }
 
     fn counts_earlier_store(&self) -> bool {

@@ -146,8 +146,14 @@ impl Facts for WriteFacts<'_> {
         self.has_receipt(|receipt| receipt.stored)
     }
 
-    fn connected_stores(&self) -> usize {
-        self.evidence.links.values().filter(|link| link.has_stored(&self.write)).count()
+    fn has_connected_store(&self) -> bool {
+        self.evidence.links.values().any(|link| link.has_stored(&self.write))
+    }
+
+    fn separate_stores(&self) -> usize {
+        let Evidence { view, links, .. } = self.evidence;
+        let keepers = view.links.iter().filter(|open| open.has_separate_log).filter_map(|open| links.get(&open.peer));
+        keepers.filter(|keeper| keeper.has_stored(&self.write)).count()
     }
 
     /// A write is confirmed only by the call that makes it, so there is no earlier store.

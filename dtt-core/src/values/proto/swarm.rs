@@ -136,6 +136,7 @@ impl Swarm {
                     generation,
                     is_neighbor,
                     is_keeper: false,
+                    has_separate_log: true,
                     kind: NeighborKind::Member,
                     is_listed,
                     is_needed,

@@ -500,6 +500,14 @@ impl Link {
         self.rounds.has_searched && self.answered(subject) >= since
     }
 
+    /// Whether this keeper's log differs from the logs of the other keepers for which this holds.
+    ///
+    /// A keeper may restart with its log and a new node id, while the link to its killed process still seems to work. But a log is open
+    /// in one process at a time. So keepers have separate logs if each one has answered a round that began after all of them were met.
+    pub(crate) fn has_separate_log(&self, newest_keeper_met_at: Stamp) -> bool {
+        self.is_keeper() && self.rounds.met_at > 0 && self.rounds.answered >= newest_keeper_met_at
+    }
+
     /// What the peer's last round of values has covered. A keeper whose disk fails acknowledges as little as a leaf, but has all values.
     pub(crate) fn table(&self) -> TableKind {
         if self.is_keeper() { TableKind::Whole } else { self.values.table }

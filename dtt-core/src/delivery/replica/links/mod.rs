@@ -95,6 +95,14 @@ impl Links {
         self.keeper_broke_off >= since && !self.has_keeper_answered(subject, since)
     }
 
+    /// When the linked keeper that came last completed its first round. A single keeper shares its log with nobody, so that gives 0.
+    pub(super) fn newest_keeper_met_at(&self) -> Stamp {
+        let keepers = self.active_remote().filter(|(_, link)| link.is_keeper());
+        let mut stamps = keepers.map(|(_, link)| link.rounds().met_at).filter(|met_at| *met_at > 0);
+        let first = stamps.next().unwrap_or(0);
+        stamps.max().map_or(0, |latest_other| latest_other.max(first))
+    }
+
     /// Whether no member has reconciled that could acknowledge anything. A peer that is no neighbor may be a leaf.
     pub(super) fn is_isolated(&self) -> bool {
         !self.any_active(|link| {

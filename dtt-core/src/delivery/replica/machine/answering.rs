@@ -173,15 +173,20 @@ impl Replica {
         }
     }
 
-    /// Asks the sources that a catch-up waits for. A link runs one round at a time, and the calls that wait share the next one.
+    /// Asks the sources that a catch-up waits for, and the keepers that a confirmation cannot add up yet. A link runs one round at a
+    /// time, and the calls that wait share the next one.
     pub(super) fn begin_rounds(&mut self) {
         let sources = self.sources();
         let mut due = Vec::new();
         // An idle link needs a round only for a catch-up that is still asking its members.
         let is_asking = self.message_catch_ups().any(CatchUp::is_asking);
         let links = self.links.active_remote().chain(self.links.by_peer.idle().take_while(|_| is_asking));
+        let adds_up_keepers = self.demand.adds_up_keepers || self.confirms.values().any(|call| call.stores > 1);
+        let newest_keeper = self.links.newest_keeper_met_at();
         for (peer, link) in links.filter(|(_, link)| link.is_reconciled() && !link.is_in_round()) {
-            if !link.rounds().has_searched || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link)) {
+            let may_share_log = adds_up_keepers && link.is_keeper() && !link.has_separate_log(newest_keeper);
+            let is_awaited = || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link));
+            if !link.rounds().has_searched || may_share_log || is_awaited() {
                 due.push(*peer);
             }
         }

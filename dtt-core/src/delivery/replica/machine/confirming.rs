@@ -91,7 +91,9 @@ impl Replica {
         }
         let keepers: Vec<PeerId> = self.directory.unsuspected().filter(|it| self.links.get(it).is_none()).collect();
         // Calls that overlap share a watch, which costs less than a request for each.
-        if confirm.stored_by.is_none() && !keepers.iter().any(|keeper| self.queries.contains_key(keeper)) {
+        let overlaps = keepers.iter().any(|keeper| self.queries.contains_key(keeper));
+        let may_suffice = keepers.len() >= confirm.stores;
+        if confirm.stored_by.is_none() && may_suffice && !overlaps {
             confirm.stored_by = Some(BTreeSet::new());
             for keeper in keepers {
                 let task = self.new_task(keeper);

@@ -162,8 +162,9 @@ impl Replica {
         view.named_keepers.clone_from(&self.links.required);
         let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.replayed);
         let deactivated = std::mem::take(&mut self.links.deactivated);
+        let newest_keeper = self.links.newest_keeper_met_at();
         for peer in self.links.active_remote().map(|(peer, _)| peer).chain(&deactivated) {
-            match (view.links.binary_search_by_key(peer, |link| link.peer), self.open_link(peer)) {
+            match (view.links.binary_search_by_key(peer, |link| link.peer), self.open_link(peer, newest_keeper)) {
                 (Ok(at), Some(link)) if view.links[at] == link => continue,
                 (Err(_), None) => continue,
                 (Ok(at), Some(link)) => view.links[at] = link,
@@ -188,7 +189,7 @@ impl Replica {
         }
     }
 
-    fn open_link(&self, peer: &PeerId) -> Option<OpenLink> {
+    fn open_link(&self, peer: &PeerId, newest_keeper_met_at: Stamp) -> Option<OpenLink> {
         let link = self.links.get(peer)?;
         let is_open = (!link.is_failing() || link.carries_only_values()) && (link.is_neighbor() || !self.is_paused);
         is_open.then(|| OpenLink {
@@ -196,6 +197,7 @@ impl Replica {
             generation: link.generation(),
             is_neighbor: link.is_neighbor(),
             is_keeper: link.is_keeper(),
+            has_separate_log: link.has_separate_log(newest_keeper_met_at),
             kind: link.kind(),
             is_listed: !link.is_neighbor()
                 && (self.directory.get(peer).is_some() || self.links.required.contains(peer)),

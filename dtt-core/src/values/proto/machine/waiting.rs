@@ -104,6 +104,10 @@ impl Machine {
         !self.view.named_keepers.is_empty() && self.calls_for_keepers().any(|call| call.goal == Goal::Sync)
     }
 
+    pub(super) fn adds_up_keepers(&self) -> bool {
+        self.calls_for_keepers().any(|call| call.keepers_needed() > 1)
+    }
+
     fn calls_for_keepers(&self) -> impl Iterator<Item = &Call> {
         self.calls.values().filter(|call| call.answer.is_none() && call.keepers_needed() > 0)
     }

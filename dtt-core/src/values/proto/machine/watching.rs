@@ -83,6 +83,7 @@ impl Machine {
         let demand = Demand {
             awaits_keepers: self.awaits_keepers(),
             awaits_named_keepers: self.awaits_named_keepers(),
+            adds_up_keepers: self.adds_up_keepers(),
             follows_keepers: self.follows_keepers(),
             writers: writers.take(MAX_WATCHED_BACK).map(|(peer, _)| *peer).collect(),
         };

@@ -47,8 +47,9 @@ fn keepers_are_dialed_only_if_the_neighbors_cannot_answer_a_call() {
         solo.reports();
         let call = solo.call(goal);
         solo.with(|it| it.end_call(call));
-        let demands =
-            [true, false].map(|awaits_keepers| Report::Demand(Demand { awaits_keepers, ..Demand::default() }));
+        let adds_up_keepers = goal == Goal::Confirm(write, 2);
+        let demands = [Demand { awaits_keepers: true, adds_up_keepers, ..Demand::default() }, Demand::default()];
+        let demands = demands.map(Report::Demand);
         assert_eq!(solo.reports(), if dials { &demands[..] } else { &[] }, "{role:?}, {neighbor:?}, {goal:?}");
     }
 }

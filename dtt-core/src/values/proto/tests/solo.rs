@@ -78,6 +78,7 @@ impl Solo {
                 generation,
                 is_neighbor,
                 is_keeper: false,
+                has_separate_log: true,
                 kind: NeighborKind::Member,
                 is_listed,
                 is_needed: true,

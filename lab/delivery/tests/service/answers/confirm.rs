@@ -1,11 +1,11 @@
 //! `confirm` returns if and only if its message is where it says.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
 use dtt_core::ErrorKind;
 
 use super::*;
-use crate::machine::lock;
+use crate::{machine::lock, values::stores};
 
 #[test]
 fn a_paused_author_gets_its_confirmation() {
@@ -137,6 +137,37 @@ fn a_keeper_stays_findable_while_other_logs_come_and_go() {
             assert_eq!(confirm(&job, ids[0], 1).await, Ok(()), "killed: {are_killed}");
             assert_eq!(machine.durable(&contact.invitation()).await, Vec::from_iter(0..=number));
             job.exit().await;
+        }
+    });
+}
+
+/// Rule 1 of the contract. The author keeps its connection to the killed process for some seconds, and so hears both node ids confirm.
+#[test]
+fn a_log_counts_once_although_its_keeper_restarts_with_a_new_key() {
+    simulate_seeds(1..4, async |mut world| {
+        for is_value in [false, true] {
+            let author = world.peer().await.join(&Ticket::random()).await;
+            let mut machine = Machine::new(&mut world);
+            let keeper = machine.meet(&author).await;
+            sleep(seconds(10.0)).await;
+            let call = author.call(move |topic| async move {
+                if is_value {
+                    topic.set_with("plan", "new", stores(2)).await
+                } else {
+                    let id = topic.post("hello").await?;
+                    topic.confirm(id, 2, LONG).await
+                }
+            });
+            let mut call = pin!(call);
+
+            sleep(seconds(0.5)).await;
+            keeper.kill();
+            machine.replace_key();
+            let _restarted = machine.meet(&author).await;
+            assert!(timeout(seconds(10.0), &mut call).await.is_err(), "one log has counted twice");
+
+            let _second = Machine::new(&mut world).meet(&author).await;
+            assert_within(millis(async { call.await.unwrap() }).await, 0..1000);
         }
     });
 }

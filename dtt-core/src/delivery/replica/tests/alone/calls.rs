@@ -6,7 +6,7 @@ use super::{fixtures::*, node::*};
 use crate::{
     delivery::replica::{CallId, Replica},
     store::LogIndex,
-    wire::v2::replication::{Hello, Update},
+    wire::v2::replication::{Hello, SearchStatus, Update},
 };
 
 const UPLOADING: Hello = Hello { sends_caught_up: true, ..KEEPER };
@@ -44,6 +44,19 @@ fn the_listed_keepers_are_dialed_at_once_if_too_few_neighbors_are_keepers_and_el
         node.until(now).input(Replica::run);
     }
     assert_eq!(node.trace(), "500 watch 5");
+}
+
+#[test]
+fn two_keepers_add_up_once_both_have_answered_after_the_later_one_came() {
+    let search = SearchStatus::Ended { age_ms: 60_000, has_reached_dht: true };
+    let mut node = Node::joined(defaults(), None, PLAIN);
+    node.meet_current(2, KEEPER, search).meet_current(3, KEEPER, search).publish(0).publish(1).trace();
+    node.confirm(own(), 0, 2).have(2, ack(own(), 1)).have(3, ack(own(), 1)).answer(3, search).until(100);
+    assert_eq!(node.trace_of(&["round", "call"]), "0 round 2, 0 round 3");
+    assert_eq!(node.answer(2, search).trace_of(&["round", "call"]), "100 call 1 true");
+
+    node.confirm(own(), 1, 2).have(2, ack(own(), 2)).have(3, ack(own(), 2));
+    assert_eq!(node.trace_of(&["round", "call"]), "100 call 1 true", "those rounds also serve later calls");
 }
 
 #[test]

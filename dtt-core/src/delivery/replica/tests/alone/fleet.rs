@@ -67,6 +67,14 @@ fn an_answer_counts_as_a_connected_keeper_only_for_that_second() {
 }
 
 #[test]
+fn a_distant_keeper_is_watched_at_once_if_it_has_to_add_up_with_a_neighbor() {
+    let mut node = Node::joined(defaults(), None, KEEPER);
+    node.queries = Some(BTreeMap::new());
+    node.list([5]).publish(0).confirm(own(), 0, 2);
+    assert_eq!(node.trace_of(&["ask", "watch"]), "0 watch 5");
+}
+
+#[test]
 fn calls_that_overlap_share_a_watch() {
     let mut node = author();
     node.confirm(own(), 0, 1).trace();
