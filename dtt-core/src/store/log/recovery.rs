@@ -223,16 +223,18 @@ impl Recovery<'_> {
     pub(super) fn report(&self, reason: String) {
         let log = self.log;
         tracing::warn!(target: "dtt::topic", "the log {} may have lost messages: {reason}", log.path().display());
-        let last = {
+        let is_opening = log.status.borrow().commits == 0;
+        let lagged_at = {
             let state = &mut *log.lock();
             let last = state.runs.last();
-            state.progress.lagged_at = Some(last);
+            // A log keeps only its latest report. That has to precede the gaps which the opening has added for a lost index.
+            state.progress.lagged_at = Some(if is_opening { state.old } else { last });
             state.progress.loss = Some((last, reason));
             state.unwritten.progress = true;
             state.damaged += 1;
-            last
+            state.progress.lagged_at
         };
-        log.status.send_modify(|status| status.lagged_at = Some(last));
+        log.status.send_modify(|status| status.lagged_at = lagged_at);
     }
 
     /// Reloads the index if the file has changed. Pending entries get new positions after the other process's entries; no reader has seen

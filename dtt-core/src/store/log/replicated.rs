@@ -98,6 +98,8 @@ impl LogIndex for Log {
 
     fn mark_caught_up(&self, is_partial: bool) {
         let position = self.last();
+        // A replaced log declines all messages, which ends its catch-up without them.
+        let is_partial = is_partial || self.lock().is_replaced;
         self.status.send_modify(|status| _ = status.caught_up.get_or_insert(CaughtUp { position, is_partial }));
     }
 

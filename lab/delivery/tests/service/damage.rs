@@ -152,6 +152,25 @@ fn history_end_follows_the_repair_of_damaged_messages() {
 }
 
 #[test]
+fn history_end_follows_lagged_if_the_log_was_deleted_before_it_had_caught_up() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        keeper.publish(numbered(0..3, 10)).await;
+        let machine = Machine::new(&mut world);
+        machine.set_distance(seconds(0.3));
+        let reader = machine.start().await.join_with(&keeper.invitation(), with_log()).await;
+        let mut events = reader.subscribe_after(0).await;
+        lock(&machine.disk).delete("/log".as_ref());
+        assert!(reader.call(|topic| async move { topic.flush().await }).await.is_err());
+
+        sleep(seconds(30.0)).await;
+        let is_of_log = |event: &Event| matches!(event, Event::Received(_) | Event::Lagged(_) | Event::HistoryEnd);
+        let history = Vec::from_iter(std::iter::from_fn(|| events.try_next()).filter(is_of_log));
+        assert_eq!(history, [Event::Lagged(None), Event::HistoryEnd]);
+    });
+}
+
+#[test]
 fn history_end_waits_for_an_impossible_repair_until_the_gap_wait_or_the_close() {
     simulate(async |mut world| {
         let (first, machine, second) = two_keepers(&mut world).await;

@@ -5,7 +5,7 @@ use std::fs;
 use super::*;
 use crate::store::{
     backup,
-    files::schema::{ENTRIES, POSITIONS},
+    files::schema::{Change, ENTRIES, METADATA, POSITIONS, Record, RowChange, SESSIONS},
     formats::pages::{Commit, Walk},
 };
 
@@ -309,4 +309,33 @@ async fn a_message_without_its_entry_and_its_position_is_taken_again_after_reade
     assert!(log.add(message(AUTHOR, 1)));
     assert_eq!(read_and_missed(&log).await.0, [0, 2, 1]);
     log.close().await.unwrap();
+}
+
+/// The rebuilt index has gaps for messages that a reader may have had. A second loss in the same file must not move the report behind those.
+#[tokio::test(start_paused = true)]
+async fn readers_are_told_of_a_lost_index_before_its_gaps_even_if_entries_are_lost_too() {
+    let folder = Folder::new("lost-index-and-rows");
+    let log = folder.open(SIZE).await;
+    let other = session_id(9, 1);
+    for (id, number) in [(other, 0), (other, 2), (AUTHOR, 0), (AUTHOR, 1), (AUTHOR, 2)] {
+        assert!(log.add(message(id, number)));
+    }
+    log.close().await.unwrap();
+    let last = log.last();
+    let position = (last - 1).to_be_bytes();
+    let name = log.name_of(&other);
+    let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
+    let remove = |writing: &redb::WriteTransaction| {
+        writing.open_table(SESSIONS)?.retain(|key, _| !key.windows(name.len()).any(|part| part == name))?;
+        writing.open_table(ENTRIES)?.retain(|key, _| !key[4..].starts_with(&position))?;
+        writing.open_table(POSITIONS)?.retain(|_, value| value != position)?;
+        let rebuilt = RowChange::new(METADATA, Record::Rebuilt.key(&log.file.topic), Some(Vec::new()));
+        Change::Rows(vec![rebuilt]).apply(writing)
+    };
+    tables.database.checkpoint(remove).unwrap();
+    drop(tables);
+
+    let log = folder.open(SIZE).await;
+    assert!(log.last() > last && !log.reader().holds(AUTHOR, 1).await);
+    assert_eq!(log.status().borrow().lagged_at, Some(last));
 }
