@@ -62,6 +62,24 @@ impl Model<'_> {
         has_app && self.sets_clock(member)
     }
 
+    /// guarantees.md: "The members' clocks agree within 15 minutes. Otherwise, members may be unable to connect." A neighbor whose
+    /// clock jumps stays a neighbor, and refuses each new request.
+    pub(super) fn may_refuse_for_clock(&self, process: usize, time: Range<Duration>) -> bool {
+        let member = self.trace.processes[process].member;
+        let mut now = Duration::ZERO;
+        let mut is_wrong = false;
+        for (pause, step) in &self.scenario.steps {
+            now += *pause;
+            if let Step::SetClock(who, offset) = step
+                && *who == member
+                && now <= time.start
+            {
+                is_wrong = offset.unsigned_abs() > 15 * 60;
+            }
+        }
+        is_wrong && !self.trace.was_sound(process, time)
+    }
+
     fn sets_clock(&self, member: usize) -> bool {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SetClock(who, _) if *who == member))
     }

@@ -263,8 +263,12 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
     let is_asked = |other: usize| model.stays_source(*process, other, time.clone()) || keepers.contains(&other);
     // confirming.md lets a report stand for a message. A node that its neighbors refuse, as for its clock, has only that.
     let is_excused = |id: &MessageId| was_reported(id) && !trace.was_sound(*process, time.clone());
+    let offers = |other: usize, id: &MessageId| {
+        let is_refused = was_reported(id) && model.may_refuse_for_clock(other, time.clone());
+        is_asked(other) && model.holds(other, id, time.clone()) && !is_refused
+    };
     let was_obtainable = |id: &MessageId| {
-        trace.living(time.clone()).any(|other| is_asked(other) && model.holds(other, id, time.clone()))
+        trace.living(time.clone()).any(|other| offers(other, id))
             || model.is_everywhere(*process, id, time.clone()) && !is_excused(id)
     };
     let id = trace.published.keys().find(|id| model.fits(own.member, id) && was_obtainable(id) && lacks(id))?;

@@ -241,10 +241,7 @@ fn damage_log(disk: &mut Disk, path: &Path) -> Harm {
             bytes.iter_mut().take(HEADER).for_each(|byte| *byte = b'x');
             Harm::Overwritten
         }
-        _ => {
-            disk.flip_bits(path);
-            return Harm::Entry;
-        }
+        _ => return pages::flip_bits(disk, path),
     };
     disk.overwrite(path, &bytes);
     harm

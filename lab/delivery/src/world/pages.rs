@@ -15,7 +15,10 @@ use redb::{
     backends::InMemoryBackend,
 };
 
-use crate::machine::{Disk, lock};
+use crate::{
+    machine::{Disk, lock},
+    trace::Harm,
+};
 
 /// A long campaign has to reach each.
 pub(crate) const PAGE_FAULTS: [&str; 3] = ["page_corrupt", "page_stale", "sector_unreadable"];
@@ -51,10 +54,19 @@ pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> Option<&'static str> 
     Some(corrupt)
 }
 
+/// Flips two bits in ciphertext. That is mostly a message, but a long row of the index looks the same.
+pub(super) fn flip_bits(disk: &mut Disk, path: &Path) -> Harm {
+    let index_of = |disk: &Disk| Layout::of(disk.read(path).unwrap_or_default()).index_rows;
+    let index = index_of(disk);
+    disk.flip_bits(path);
+    if index_of(disk) == index { Harm::Entry } else { Harm::Page }
+}
+
 /// Fills the page that has the first row of the index with zeros. Returns false if the file has no such row.
 pub(super) fn damage_index(disk: &mut Disk, path: &Path) -> bool {
     let mut bytes = disk.read(path).unwrap_or_default().to_vec();
-    let Layout { pages, index_row: Some(row), .. } = Layout::of(&bytes) else { return false };
+    let Layout { pages, index_rows, .. } = Layout::of(&bytes);
+    let Some(row) = index_rows.first() else { return false };
     for (start, length) in pages {
         let page = bytes.get_mut(start..start + length).unwrap_or_default();
         if page.windows(row.len()).any(|window| window == row) {
@@ -90,8 +102,8 @@ struct Layout {
     pages: BTreeMap<usize, usize>,
     /// The sealed values of the named records.
     records: BTreeSet<Vec<u8>>,
-    /// The sealed value of the first row of the index.
-    index_row: Option<Vec<u8>>,
+    /// The sealed values of the rows of the index.
+    index_rows: Vec<Vec<u8>>,
 }
 
 impl Layout {
@@ -121,7 +133,7 @@ impl Layout {
                 let (key, value) = row?;
                 // files.md has the layout.
                 if table.name() == "sessions" && !value.value().is_empty() {
-                    lock(layout).index_row.get_or_insert_with(|| value.value().to_vec());
+                    lock(layout).index_rows.push(value.value().to_vec());
                 }
                 if matches!(table.name(), "records" | "copies") && matches!(key.value().first(), Some(1 | 2)) {
                     lock(layout).records.extend((!value.value().is_empty()).then(|| value.value().to_vec()));

@@ -1,6 +1,6 @@
 //! Carries out a scenario's steps.
 
-use super::World;
+use super::{World, pages};
 use crate::{
     machine::{Status, lock},
     program::Command,
@@ -69,8 +69,8 @@ impl World<'_> {
             Step::FlipBit(who) => {
                 self.kill(who);
                 let log = self.log_file(who);
-                lock(&self.machines[who].disk).flip_bits(&log);
-                self.note_harm(who, Harm::Entry);
+                let harm = pages::flip_bits(&mut lock(&self.machines[who].disk), &log);
+                self.note_harm(who, harm);
             }
             Step::CopyFiles(who) => {
                 let machine = &mut self.machines[who];
