@@ -126,8 +126,6 @@ pub(super) struct Index {
     emitted: ByAuthor,
     /// The sessions with received messages that the log may not have written yet.
     appended: BTreeSet<SessionId>,
-    /// The sessions whose next message has its turn, and waits for room in the log's write buffer.
-    awaiting_disk: BTreeSet<SessionId>,
     horizon: Option<Horizon>,
     /// Sessions up to this time were dropped, mere claims included.
     dropped_until: Option<Millis>,
@@ -181,7 +179,6 @@ impl Index {
             proven: ByAuthor::default(),
             emitted: ByAuthor::default(),
             appended: BTreeSet::new(),
-            awaiting_disk: BTreeSet::new(),
             horizon: None,
             dropped_until: None,
             waiting_bytes: 0,

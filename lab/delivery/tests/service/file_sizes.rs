@@ -54,42 +54,6 @@ fn a_burst_keeps_the_files_within_their_limit() {
     });
 }
 
-/// The reader misses the first message. The later ones wait for that message, and then all have their turn at once.
-#[test]
-fn messages_that_have_waited_for_an_earlier_one_keep_the_files_within_their_limit() {
-    simulate(async |mut world| {
-        let author = Machine::new(&mut world).found().await;
-        let machine = Machine::new(&mut world);
-        let options = with_options("log.path=/log,log.size=20000");
-        let reader = machine.start().await.meet_with(&author, options).await;
-        let mut events = reader.topic.subscribe();
-        sleep(seconds(10.0)).await;
-
-        // A paused member takes what gossip brings, and asks for nothing.
-        reader.set_paused(true).await;
-        machine.set_cut_off(true);
-        author.publish(numbered(0..1, 4)).await;
-        sleep(seconds(20.0)).await;
-        machine.set_cut_off(false);
-        let address = author.peer.node.addr();
-        reader.call(|topic| async move { topic.join_peers([address]).await.unwrap() }).await;
-        sleep(seconds(2.0)).await;
-        author.publish(numbered(1..1500, 2_100)).await;
-        sleep(seconds(5.0)).await;
-        assert_eq!(reader.topic.stats().held_back, 1499);
-
-        reader.set_paused(false).await;
-        let mut peak = 0;
-        for number in 0..1500 {
-            receives(&mut events, number..number + 1).await;
-            peak = peak.max(used_space(&machine.disk));
-        }
-        sleep(seconds(1.0)).await;
-        peak = peak.max(used_space(&machine.disk));
-        assert!(peak <= 4 * 20_000 + 4 * MIB, "the files have {peak}");
-    });
-}
-
 /// While a disk stalls, the write buffer may have the only copy of a message. So a full log must not save disk space by a smaller buffer.
 #[test]
 fn a_full_log_buffers_as_much_as_an_empty_one() {

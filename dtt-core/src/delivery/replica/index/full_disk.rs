@@ -15,7 +15,7 @@ impl Index {
         !self.skips_log && !self.store.has_capacity()
     }
 
-    /// Notes whether the log takes messages, and releases those that have waited for its write buffer.
+    /// Notes whether the log takes messages.
     pub(in crate::delivery::replica) fn follow_disk(&mut self, now: Millis) {
         let is_full = self.store.log.as_ref().is_some_and(|log| log.is_failing() && !log.has_capacity());
         let was_full = std::mem::replace(&mut self.skips_log, is_full);
@@ -23,14 +23,6 @@ impl Index {
             (false, true) => self.dirty.extend(self.active.iter().copied()),
             (true, false) => self.return_to_log(now),
             _ => {}
-        }
-
-        while !self.waits_for_disk()
-            && let Some(id) = self.awaiting_disk.pop_first()
-        {
-            if self.sessions.contains_key(&id) {
-                self.advance(now, id);
-            }
         }
     }
 

@@ -112,10 +112,7 @@ impl Index {
 
     fn release(&mut self, now: Millis, id: SessionId) {
         let mut from = 0;
-        loop {
-            // Each delivery adds to the log's write buffer.
-            let waits_for_disk = self.fills_log() && self.waits_for_disk();
-            let Some(session) = self.sessions.get_mut(&id) else { return };
+        while let Some(session) = self.sessions.get_mut(&id) {
             let end = if self.phase == Phase::Live { u64::MAX } else { session.replay_end(&self.window) };
             let next = session.positions.next();
             let Some((&number, (_, slot))) = session.waiting.range_mut(from..).next() else { return };
@@ -130,10 +127,6 @@ impl Index {
             from = number + 1;
             match slot {
                 Slot::Ready(_) if !self.backlog.may_deliver(now, &id) => return,
-                Slot::Ready(_) if waits_for_disk => {
-                    self.awaiting_disk.insert(id);
-                    return;
-                }
                 Slot::Incomplete => continue,
                 Slot::Declined | Slot::Delivered if is_early => continue,
                 _ => {}
