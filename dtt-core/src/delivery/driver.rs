@@ -148,8 +148,10 @@ impl DeliveryDriver {
     }
 
     /// Whether messages are taken from the gossip layer and from responses. While they are not, the peers wait for a slow disk.
+    ///
+    /// A suspended log makes no room until the node resumes, and the node cannot resume while unread messages keep its sockets open.
     pub(crate) fn takes_messages(&self) -> bool {
-        self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing())
+        self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing() || log.is_suspended())
     }
 
     pub(crate) fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {

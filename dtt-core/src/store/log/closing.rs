@@ -64,6 +64,11 @@ impl Log {
         let _ = self.status().wait_for(|status| status.is_suspended == suspends || status.is_closed).await;
     }
 
+    /// Whether the node is suspended, or is about to be.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.status.borrow().waits_for_resume()
+    }
+
     /// Waits while the node is suspended.
     pub(crate) async fn resumed(&self) {
         let _ = self.status().wait_for(|status| !status.waits_for_resume()).await;
@@ -71,7 +76,7 @@ impl Log {
 
     /// Runs a call of the program that reads the file. A suspended node locks the file for as long as the call takes.
     pub(crate) async fn with_file<T>(&self, call: impl Future<Output = T>) -> T {
-        if !self.status.borrow().waits_for_resume() {
+        if !self.is_suspended() {
             return call.await;
         }
         let lock = LockedForCall::new(self);

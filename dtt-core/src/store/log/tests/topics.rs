@@ -131,3 +131,34 @@ async fn a_keeper_whose_log_was_deleted_confirms_nothing_more() {
     assert!(!author.holders(before).await.unwrap().iter().any(|member| member.id == keeps.id()));
     assert!(keeper.broadcast(&b"own"[..]).await.unwrap_err().to_string().contains("deleted, moved or replaced"));
 }
+
+/// A suspension may release the log before the sockets are closed. Unread messages would keep the sockets open, and a node with a fixed
+/// port could then never resume.
+#[tokio::test]
+async fn a_topic_reads_the_messages_that_exceed_the_write_buffer_of_its_suspended_log() {
+    let (testnet, folder) = (Testnet::with_nodes(2).unwrap(), Folder::new("suspended-burst"));
+    let (keeps, writes) = (node(&testnet).await, node(&testnet).await);
+    let log = LogConfig::builder().path(Some(folder.file())).size(1 << 20).build();
+    let small_log = JoinOptions::default().config(TopicConfig::builder().log(log).build());
+    let keeper = keeps.join_ticket(&Ticket::random(), small_log).await.unwrap();
+    let options = JoinOptions::default().timeout(PATIENCE);
+    let author = writes.join_ticket(&keeper.ticket(true).unwrap(), options).await.unwrap();
+    let first = author.post(&b"first"[..]).await.unwrap();
+    author.confirm(first, 1, PATIENCE).await.unwrap();
+
+    keeper.set_log_suspended(true).await;
+    // The write buffer has room for 256 KiB. Each message is awaited, since a burst would make the keeper fetch in place of gossip.
+    for count in 2..=150 {
+        author.broadcast(vec![7; 3000]).await.unwrap();
+        let has_come = async {
+            while keeper.stats().received < count {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        assert!(timeout(PATIENCE, has_come).await.is_ok(), "message {count} is not read");
+    }
+
+    keeper.set_log_suspended(false).await;
+    keeper.flush().await.unwrap();
+    assert_eq!(keeper.check_log().await.unwrap().messages, 150);
+}
