@@ -9,7 +9,7 @@ use super::{
     confirmation::{self, Facts, Quorum, State},
     directory::Directory,
     index::{Index, sessions_of},
-    io::UnansweredMessages,
+    io::{Stamp, UnansweredMessages},
     links::{Ack, Link, Links},
 };
 use crate::{
@@ -141,6 +141,13 @@ pub(super) fn unacknowledged(link: &Link, id: &SessionId, numbers: &Ranges) -> R
     }
 }
 
+/// The keepers without a link that have confirmed a message. Each of them was listed before the query, so each was running at its stamp.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Query {
+    pub(super) began: Stamp,
+    pub(super) stored_by: BTreeSet<PeerId>,
+}
+
 /// All facts about this node's messages at one moment. Leaves acknowledge nothing, so idle links add none.
 pub(super) struct Evidence<'a> {
     pub(super) now: Millis,
@@ -226,20 +233,14 @@ impl Evidence<'_> {
     }
 
     pub(super) fn state(&self, id: &SessionId, numbers: &Ranges, quorum: Quorum) -> State {
-        self.state_with(id, numbers, quorum, &BTreeSet::new())
+        self.state_with(id, numbers, quorum, &Query::default())
     }
 
-    /// The keepers in `queried` have just confirmed the messages without a link, and count as connected.
-    pub(super) fn state_with(
-        &self,
-        id: &SessionId,
-        numbers: &Ranges,
-        quorum: Quorum,
-        queried: &BTreeSet<PeerId>,
-    ) -> State {
+    /// The keepers of the query have just confirmed the messages, and count as connected.
+    pub(super) fn state_with(&self, id: &SessionId, numbers: &Ranges, quorum: Quorum, query: &Query) -> State {
         probe::reached("index step");
         let unstored = self.unstored(id, numbers);
-        confirmation::judge(&Messages { evidence: self, id, numbers, unstored, queried }, quorum)
+        confirmation::judge(&Messages { evidence: self, id, numbers, unstored, query }, quorum)
     }
 
     /// A paused node dials nobody, but its neighbors still pass its messages on to the keepers.
@@ -308,7 +309,7 @@ struct Messages<'a> {
     id: &'a SessionId,
     numbers: &'a Ranges,
     unstored: Ranges,
-    queried: &'a BTreeSet<PeerId>,
+    query: &'a Query,
 }
 
 impl Messages<'_> {
@@ -317,9 +318,9 @@ impl Messages<'_> {
     }
 
     /// The links to the keepers that acknowledge all of the messages.
-    fn linked_stores(&self) -> impl Iterator<Item = &Link> {
-        let links = self.evidence.links.active_remote().map(|(_, link)| link);
-        links.filter(|link| link.is_keeper() && unacknowledged(link, self.id, self.numbers).is_empty())
+    fn linked_stores(&self) -> impl Iterator<Item = (&PeerId, &Link)> {
+        let links = self.evidence.links.active_remote();
+        links.filter(|(_, link)| link.is_keeper() && unacknowledged(link, self.id, self.numbers).is_empty())
     }
 }
 
@@ -329,15 +330,17 @@ impl Facts for Messages<'_> {
     }
 
     fn has_connected_store(&self) -> bool {
-        !self.queried.is_empty() || self.linked_stores().next().is_some()
+        !self.query.stored_by.is_empty() || self.linked_stores().next().is_some()
     }
 
-    /// The queried keepers were all listed before the query, and have all answered after it, so they have run at the same time. Nothing
-    /// shows that for a queried keeper and a linked one, so the two kinds do not add up.
+    /// Keepers have separate logs if they were running together: when the newest of them was met, or when the query began.
     fn separate_stores(&self) -> usize {
+        let Query { began, stored_by } = self.query;
         let newest = self.evidence.links.newest_keeper_met_at();
-        let linked = self.linked_stores().filter(|link| link.has_separate_log(newest));
-        linked.count().max(self.queried.len())
+        let linked = self.linked_stores().filter(|(_, link)| link.has_separate_log(newest));
+        let unqueried = self.linked_stores().filter(|(peer, _)| !stored_by.contains(*peer));
+        let beside_query = unqueried.filter(|(_, link)| link.was_running_at(*began));
+        linked.count().max(stored_by.len() + beside_query.count())
     }
 
     fn counts_earlier_store(&self) -> bool {

@@ -36,7 +36,7 @@ use super::{
     download_reports::DownloadReports,
     index::Index,
     io::{Action, CallId, Demand, Output, Stamp, TableKind, TaskId, UnansweredMessages},
-    ledger::Ledger,
+    ledger::{Ledger, Query},
     links::{Link, Links, OpenWant},
     routes::Routes,
     scheduler::{Run, Scheduler},
@@ -141,8 +141,8 @@ struct ConfirmCall {
     id: SessionId,
     number: u64,
     stores: usize,
-    /// The keepers without a link that have confirmed the message. `None` until they are asked.
-    stored_by: Option<BTreeSet<PeerId>>,
+    /// `None` until the keepers without a link are asked.
+    query: Option<Query>,
 }
 
 /// A call of `sync`.

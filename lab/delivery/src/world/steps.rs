@@ -5,7 +5,7 @@ use crate::{
     machine::{Status, lock},
     program::Command,
     scenario::Step,
-    trace::{Harm, Trace},
+    trace::Trace,
 };
 
 impl World<'_> {

@@ -508,6 +508,11 @@ impl Link {
         self.is_keeper() && self.rounds.met_at > 0 && self.rounds.answered >= newest_keeper_met_at
     }
 
+    /// Whether the peer has answered both before and after this stamp.
+    pub(crate) fn was_running_at(&self, stamp: Stamp) -> bool {
+        (1..=stamp).contains(&self.rounds.met_at) && self.rounds.answered >= stamp
+    }
+
     /// What the peer's last round of values has covered. A keeper whose disk fails acknowledges as little as a leaf, but has all values.
     pub(crate) fn table(&self) -> TableKind {
         if self.is_keeper() { TableKind::Whole } else { self.values.table }

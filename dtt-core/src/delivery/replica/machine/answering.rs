@@ -182,9 +182,10 @@ impl Replica {
         let is_asking = self.message_catch_ups().any(CatchUp::is_asking);
         let links = self.links.active_remote().chain(self.links.by_peer.idle().take_while(|_| is_asking));
         let adds_up_keepers = self.demand.adds_up_keepers || self.confirms.values().any(|call| call.stores > 1);
-        let newest_keeper = self.links.newest_keeper_met_at();
+        let queries = self.confirms.values().filter(|call| call.stores > 1).filter_map(|call| call.query.as_ref());
+        let proof_since = queries.map(|query| query.began).fold(self.links.newest_keeper_met_at(), Stamp::max);
         for (peer, link) in links.filter(|(_, link)| link.is_reconciled() && !link.is_in_round()) {
-            let may_share_log = adds_up_keepers && link.is_keeper() && !link.has_separate_log(newest_keeper);
+            let may_share_log = adds_up_keepers && link.is_keeper() && link.answered(Subject::Messages) < proof_since;
             let is_awaited = || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link));
             if !link.rounds().has_searched || may_share_log || is_awaited() {
                 due.push(*peer);

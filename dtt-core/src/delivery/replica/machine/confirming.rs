@@ -1,7 +1,5 @@
 //! The answers to `confirm`. A keeper without a link is first asked about the one message, which gossip is bringing to it.
 
-use std::collections::BTreeSet;
-
 use super::{ConfirmCall, Replica};
 use crate::{
     base::{
@@ -12,7 +10,7 @@ use crate::{
     delivery::replica::{
         confirmation::{Quorum, State},
         io::{Action, CallId, TaskId},
-        ledger,
+        ledger::{self, Query},
     },
     wire::v2::replication::Have,
 };
@@ -25,7 +23,7 @@ impl Replica {
             return false;
         };
         self.note_wait();
-        let mut confirm = ConfirmCall { since: self.now, id, number, stores, stored_by: None };
+        let mut confirm = ConfirmCall { since: self.now, id, number, stores, query: None };
         if self.is_confirmed(call, &mut confirm) {
             self.actions.push_back(Action::Answer(call, SyncOutcome::Complete));
             return true;
@@ -45,7 +43,7 @@ impl Replica {
         if self.ledger.has_conflict(have.id, task.peer) {
             self.has_conflict |= have.id == self.index.own;
         } else if have.confirmed.contains(confirm.number) {
-            confirm.stored_by.get_or_insert_default().insert(task.peer);
+            confirm.query.get_or_insert_default().stored_by.insert(task.peer);
         }
     }
 
@@ -65,8 +63,8 @@ impl Replica {
         let ConfirmCall { since, id, number, stores, .. } = *confirm;
         let message = Ranges::of(number, number + 1);
         let quorum = Quorum::of(stores);
-        let queried = confirm.stored_by.clone().unwrap_or_default();
-        let state = self.evidence().state_with(&id, &message, quorum, &queried);
+        let query = confirm.query.clone().unwrap_or_default();
+        let state = self.evidence().state_with(&id, &message, quorum, &query);
         if state == State::Stored {
             return true;
         }
@@ -76,7 +74,7 @@ impl Replica {
                 return false;
             }
             // From now on, only the keepers that are connected count.
-            confirm.stored_by = Some(BTreeSet::new());
+            confirm.query.get_or_insert_default().stored_by.clear();
             self.directory.link_to_all(self.now, &mut self.links);
         }
         // The new links can only take a confirmation back.
@@ -91,10 +89,10 @@ impl Replica {
         }
         let keepers: Vec<PeerId> = self.directory.unsuspected().filter(|it| self.links.get(it).is_none()).collect();
         // Calls that overlap share a watch, which costs less than a request for each.
-        let overlaps = keepers.iter().any(|keeper| self.queries.contains_key(keeper));
-        let may_suffice = keepers.len() >= confirm.stores;
-        if confirm.stored_by.is_none() && may_suffice && !overlaps {
-            confirm.stored_by = Some(BTreeSet::new());
+        if confirm.query.is_none() && !keepers.iter().any(|keeper| self.queries.contains_key(keeper)) {
+            // Without a keeper to ask, the linked ones need not show that they were running at this time.
+            let began = if keepers.is_empty() { 0 } else { self.links.tick() };
+            confirm.query = Some(Query { began, ..Query::default() });
             for keeper in keepers {
                 let task = self.new_task(keeper);
                 self.queries.insert(keeper, call);

@@ -33,9 +33,13 @@ fn a_stored_message_is_confirmed_at_once_and_without_a_dial() {
 
 #[test]
 fn the_listed_keepers_are_dialed_at_once_if_too_few_neighbors_are_keepers_and_else_after_a_second() {
-    for (neighbor, stores, trace) in
-        [(PLAIN, 0, "0 watch 5"), (KEEPER, 0, "1000 watch 5"), (KEEPER, 1, "1000 watch 5"), (KEEPER, 2, "0 watch 5")]
-    {
+    for (neighbor, stores, trace) in [
+        (PLAIN, 0, "0 watch 5"),
+        (KEEPER, 0, "1000 watch 5"),
+        (KEEPER, 1, "1000 watch 5"),
+        // The neighbor's release needs a new watch for the round that lets it add up with another keeper.
+        (KEEPER, 2, "0 end watch 1, 0 watch 5, 0 watch 1"),
+    ] {
         assert_eq!(author(neighbor).confirm(own(), 0, stores).until(2000).trace(), trace);
     }
     let mut node = Node::joined(DeliveryConfig::builder().gap_wait(Duration::from_secs(2)).build(), None, KEEPER);

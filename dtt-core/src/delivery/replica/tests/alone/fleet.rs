@@ -7,7 +7,7 @@ use crate::{
     TopicConfig,
     delivery::replica::{CallId, Departure, Replica},
     gossip::NeighborKind,
-    wire::v2::replication::{Hello, Update, Watch},
+    wire::v2::replication::{Hello, SearchStatus, Update, Watch},
 };
 
 fn own() -> SessionId {
@@ -67,11 +67,14 @@ fn an_answer_counts_as_a_connected_keeper_only_for_that_second() {
 }
 
 #[test]
-fn a_distant_keeper_is_watched_at_once_if_it_has_to_add_up_with_a_neighbor() {
-    let mut node = Node::joined(defaults(), None, KEEPER);
-    node.queries = Some(BTreeMap::new());
-    node.list([5]).publish(0).confirm(own(), 0, 2);
-    assert_eq!(node.trace_of(&["ask", "watch"]), "0 watch 5");
+fn a_distant_keeper_adds_up_with_a_neighbor_that_has_answered_a_round_since_the_question() {
+    let search = SearchStatus::Ended { age_ms: 60_000, has_reached_dht: true };
+    let mut node = author();
+    node.meet_current(2, KEEPER, search).trace();
+    node.confirm(own(), 0, 2).have(2, ack(own(), 1)).until(100);
+    assert_eq!(node.trace_of(&["ask 5", "round", "watch"]), "0 ask 5 about 0, 0 round 2");
+    assert_eq!(answer(&mut node, 5, Some(ack(own(), 1))), "");
+    assert_eq!(node.answer(2, search).trace(), "100 call 1 true");
 }
 
 #[test]
