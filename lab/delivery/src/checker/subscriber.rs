@@ -17,7 +17,7 @@ pub(super) struct Subscriber {
     pub(super) process: usize,
     pub(super) has_cursor: bool,
     pub(super) got: BTreeMap<MessageId, Duration>,
-    /// What it had got when its log lost its index or a side file. These messages may come again, and need not.
+    /// What it had got, or was told it had missed, when its log lost its index or a side file. These messages may come again, and need not.
     pub(super) repeatable: BTreeSet<MessageId>,
     gaps: Vec<(EndpointId, u64, Range<u64>, Duration)>,
     /// When it was told that it may have missed anything.
@@ -49,6 +49,7 @@ impl Subscriber {
                 let mut repeatable = BTreeSet::new();
                 if !model.has_other_file(self.process) {
                     repeatable.extend(self.repeatable.iter().chain(self.got.keys()));
+                    repeatable.extend(model.trace.published.keys().filter(|id| self.was_told(id)));
                 }
                 *self = Self { lagged: vec![at], repeatable, ..Self::new(self.process, true) };
             }

@@ -262,7 +262,10 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
     let keepers = model.reachable_keepers(*process, time.clone());
     let is_asked = |other: usize| model.stays_source(*process, other, time.clone()) || keepers.contains(&other);
     // confirming.md lets a report stand for a message. A node that its neighbors refuse, as for its clock, has only that.
-    let is_excused = |id: &MessageId| was_reported(id) && !trace.was_sound(*process, time.clone());
+    let mut others = trace.living(time.clone()).filter(|other| other != process);
+    let is_refused_by_all = others.all(|other| model.may_refuse_for_clock(other, time.clone()));
+    let is_excused =
+        |id: &MessageId| was_reported(id) && (is_refused_by_all || !trace.was_sound(*process, time.clone()));
     let offers = |other: usize, id: &MessageId| {
         let is_refused = was_reported(id) && model.may_refuse_for_clock(other, time.clone());
         is_asked(other) && model.holds(other, id, time.clone()) && !is_refused
