@@ -248,9 +248,24 @@ impl<P: PeerIdentity> Overlay<P> {
         let before = self.host;
         self.choose_host();
         if self.host == before && self.host != Some(host) {
-            self.offer_to_leave(host);
+            self.offer_to_leave_hosts(&[host]);
+        } else {
+            self.offer_to_leave_hosts(&self.attached_with(Role::is_full_member));
         }
         self.refuse_attached_leaves();
+    }
+
+    /// Offers to leave those of these members that are not the chosen host, once both have answered this leaf's joins.
+    ///
+    /// A host that has yet to answer may be leaving after an earlier offer. This leaf would then take its new offer back, and two hosts
+    /// would take turns at leaving and returning without end.
+    fn offer_to_leave_hosts(&mut self, members: &[P]) {
+        let Some(host) = self.host.filter(|host| !self.stated.contains_key(host)) else { return };
+        for further in members {
+            if *further != host && !self.stated.contains_key(further) {
+                self.offer_to_leave(*further);
+            }
+        }
     }
 
     /// A leaf stays with its host, unless only another one is a keeper, or is a preferred one.
@@ -260,13 +275,7 @@ impl<P: PeerIdentity> Overlay<P> {
             let is_keeper = self.attached[peer].role == Role::Keeper;
             (is_keeper, self.preferences.get(peer).filter(|_| is_keeper), self.host == Some(*peer))
         };
-        let chosen = hosts.iter().copied().max_by_key(rank);
-        if std::mem::replace(&mut self.host, chosen) == chosen {
-            return;
-        }
-        for further in hosts.into_iter().filter(|host| Some(*host) != chosen) {
-            self.offer_to_leave(further);
-        }
+        self.host = hosts.iter().copied().max_by_key(rank);
     }
 
     /// Introduces this leaf's host to a further one, since a leaf connects nobody. The further one knows when it can do without the leaf.
@@ -380,7 +389,10 @@ impl<P: PeerIdentity> Overlay<P> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use iroh_gossip::proto::Config;
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
 
     use super::*;
 
@@ -406,5 +418,77 @@ mod tests {
         assert_eq!(join(&mut host, 2, Role::ReadingLeaf), Some(NeighborKind::ReadingLeaf));
         host.handle(InEvent::PeerDisconnected(3), Instant::now());
         assert_eq!(join(&mut host, 2001, Role::Leaf), Some(NeighborKind::Leaf));
+    }
+
+    /// A leaf, which is node 0, and keepers. All messages take equally long, so they arrive in the order in which they were sent.
+    struct Fleet {
+        nodes: Vec<Overlay<u32>>,
+        in_flight: VecDeque<(u32, u32, Message<u32>, Option<Role>)>,
+    }
+
+    impl Fleet {
+        fn new(keepers: u32) -> Self {
+            let node = |id: u32| {
+                let role = if id == 0 { Role::Leaf } else { Role::Keeper };
+                let mut node =
+                    Overlay::new(Swarm::new(id, PeerData::default(), Config::default(), [0; 32]), Some(role));
+                // A keeper lets a leaf go only if it has another neighbor.
+                if id > 0 {
+                    join(&mut node, 100, Role::Leaf);
+                }
+                node
+            };
+            Self { nodes: (0..=keepers).map(node).collect(), in_flight: VecDeque::new() }
+        }
+
+        fn collect_messages(&mut self, from: u32) {
+            for output in self.nodes[from as usize].take_outputs() {
+                match output {
+                    Output::Send(to, message, role) => self.in_flight.push_back((from, to, message, Some(role))),
+                    Output::Swarm(OutEvent::SendMessage(to, message)) => {
+                        self.in_flight.push_back((from, to, message, None));
+                    }
+                    _ => {}
+                }
+            }
+        }
+
+        fn deliver(&mut self, count: usize) {
+            for _ in 0..count {
+                let Some((from, to, message, role)) = self.in_flight.pop_front() else { return };
+                let node = &mut self.nodes[to as usize];
+                match role {
+                    Some(role) => node.receive(from, message, role, Instant::now()),
+                    None => node.handle(InEvent::RecvMessage(from, message), Instant::now()),
+                }
+                self.collect_messages(to);
+            }
+        }
+    }
+
+    /// The leaf's joins and its offers to leave cross the keepers' answers in every order that the seed draws.
+    #[test]
+    fn a_leaf_comes_to_rest_with_one_host_however_its_joins_cross_its_offers_to_leave() {
+        for seed in 0..300 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let keepers = rng.random_range(2..=3);
+            let mut fleet = Fleet::new(keepers);
+            for _ in 0..8 {
+                let keeper = rng.random_range(1..=keepers);
+                if rng.random_bool(0.5) {
+                    fleet.nodes[0].send_join(keeper);
+                    fleet.collect_messages(0);
+                } else if fleet.nodes[keeper as usize].attached.contains_key(&0) {
+                    // An offer from before a change of host.
+                    fleet.nodes[0].offer_to_leave(keeper);
+                    fleet.collect_messages(0);
+                }
+                fleet.deliver(rng.random_range(0..3));
+            }
+
+            fleet.deliver(200);
+            assert!(fleet.in_flight.is_empty(), "seed {seed}");
+            assert!(fleet.nodes[0].attached.len() <= 1, "seed {seed}");
+        }
     }
 }
