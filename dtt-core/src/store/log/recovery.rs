@@ -273,7 +273,12 @@ impl Recovery<'_> {
             }
         }
 
+        let last = self.log.last();
         self.log.status.send_modify(|status| {
+            // A history that ended with pending entries now ends with their new positions.
+            if let Some(caught_up) = status.caught_up.as_mut().filter(|it| it.position > status.on_disk) {
+                caught_up.position = last;
+            }
             status.on_disk = on_disk;
             status.lagged_at = lagged_at;
         });

@@ -490,3 +490,20 @@ fn nobody_waits_for_a_writer_whose_runtime_has_ended() {
         assert_eq!(entries(&folder.open(1 << 20).await, 0).await.len(), 1);
     });
 }
+
+#[tokio::test]
+async fn the_end_of_the_history_follows_its_unwritten_entries_when_another_process_takes_their_positions() {
+    let folder = Folder::new("moved-history");
+    let app = folder.open(1 << 20).await;
+    app.set_suspended(true).await;
+    assert!(app.add(message(session_id(1, 1), 0)));
+    crate::store::LogIndex::mark_caught_up(&*app, false);
+
+    let extension = folder.open(1 << 20).await;
+    assert!(extension.add(message(session_id(2, 1), 0)));
+    extension.close().await.unwrap();
+
+    app.set_suspended(false).await;
+    assert_eq!(app.status().borrow().caught_up.map(|it| it.position), Some(app.last()));
+    app.close().await.unwrap();
+}
