@@ -314,6 +314,8 @@ impl Process {
 pub(crate) struct Answers {
     /// Its log, from the beginning.
     pub(crate) stored: Vec<Seen>,
+    /// When it began to read that. A late message may arrive afterward.
+    pub(crate) read_at: Option<Duration>,
     pub(crate) holders: Vec<(MessageId, Vec<EndpointId>)>,
     pub(crate) disk_bytes: usize,
     pub(crate) list: Option<AccessList>,

@@ -40,7 +40,8 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
             if trace.processes[published.process].member == member && !published.may_be_lost {
                 return violation(5, id, "is not in its author's log");
             }
-            if got.is_some() && !may_trim_any {
+            let was_there = got.is_some_and(|got| answers.read_at.is_none_or(|read_at| *got <= read_at));
+            if was_there && !may_trim_any {
                 return violation(6, id, "has left the log");
             }
         } else if let Some(size) = log.size.filter(|_| log.keep.is_none() && model.is_intact(member)) {

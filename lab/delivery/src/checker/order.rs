@@ -29,7 +29,9 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     if model.is_unordered(subscriber.process) {
         return None;
     }
-    if subscriber.numbers(id).next_back() > Some(id.number) && !(*late && subscriber.was_told(id)) {
+    // damage.md: "Subscribers get `Lagged`, or `Missed` if the node knows the ids of the lost messages."
+    let was_reported = || subscriber.was_told(id) || published.is_some() && subscriber.has_lagged_for(model, id);
+    if subscriber.numbers(id).next_back() > Some(id.number) && !(*late && was_reported()) {
         return violation(2, id, "comes after a later message of its session");
     }
     let published = published?;

@@ -436,6 +436,7 @@ impl Program {
             let holders = topic.holders(id).await.expect("the topic is open");
             answers.holders.push((id, holders.iter().map(|member| member.id).collect()));
         }
+        answers.read_at = Some(self.start.elapsed());
         if let Ok(events) = topic.stored_after(0) {
             answers.stored = self.read_all(events).await;
         }
