@@ -30,7 +30,9 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
         return None;
     }
     // damage.md: "Subscribers get `Lagged`, or `Missed` if the node knows the ids of the lost messages."
-    let was_reported = || subscriber.was_told(id) || published.is_some() && subscriber.has_lagged_for(model, id);
+    let reads_harmed_log = subscriber.has_cursor && !model.is_intact(model.trace.processes[subscriber.process].member);
+    let has_lagged = || reads_harmed_log && published.is_some() && subscriber.has_lagged_for(model, id);
+    let was_reported = || subscriber.was_told(id) || has_lagged();
     if subscriber.numbers(id).next_back() > Some(id.number) && !(*late && was_reported()) {
         return violation(2, id, "comes after a later message of its session");
     }
