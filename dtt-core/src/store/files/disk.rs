@@ -244,9 +244,12 @@ pub(crate) fn changed(_path: &Path) {
     crate::store::log::tests::kills::note(_path);
 }
 
+/// A name that the file system refuses belongs to no file. A log's long name can become such a name when it gets a suffix.
 fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    use io::ErrorKind::{InvalidFilename, NotADirectory, NotFound};
+
     match result {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory | InvalidFilename) => Ok(None),
         result => result.map(Some),
     }
 }

@@ -43,6 +43,29 @@ fn damage(file: &mut [u8], share: usize) {
     file[at] ^= 1;
 }
 
+/// A file's name has at most 255 bytes. That is enough for the suffix `-wal0`, but not for the second name of a moved side file.
+#[cfg(unix)]
+#[tokio::test(start_paused = true)]
+async fn a_killed_log_with_the_longest_name_opens_in_its_place_and_after_a_move() {
+    for (name_after_kill, case) in [("n".repeat(250), "long-name"), ("short".into(), "long-name-moved")] {
+        let folder = Folder::new(case);
+        let path = folder.0.join("n".repeat(250));
+        let log = open(&path, &root(1)).await;
+        add_flushed(&log, 0..10).await;
+        settle().await;
+        let killed = folder.with_journaled(&log, 10..13);
+        log.close().await.unwrap();
+
+        // Writing keeps the database's inode.
+        for (name, bytes) in killed {
+            fs::write(folder.0.join(name), bytes).unwrap();
+        }
+        let path_after_kill = folder.0.join(name_after_kill);
+        fs::rename(&path, &path_after_kill).unwrap();
+        assert_eq!(verdict(&path_after_kill).await, (13, 0, String::new()), "{case}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_side_file_that_is_missing_foreign_or_damaged_is_reported() {
     let folder = Folder::new("side-files");
