@@ -25,6 +25,7 @@ mod gate;
 pub mod harness;
 #[cfg(feature = "net")]
 mod history;
+#[cfg(feature = "net")]
 mod joint_calls;
 #[cfg(feature = "net")]
 mod payloads;

@@ -197,6 +197,7 @@ impl Envelope {
     #[cfg(feature = "net")]
     pub(crate) const MAX_PROOF: usize = merkle::MAX_DEPTH * size_of::<merkle::Hash>() + 1;
     /// The messages that share one signature. The format allows twice as many, but their longer proofs would slow a weak link.
+    #[cfg(feature = "net")]
     const MAX_BATCH: usize = 32;
 
     /// The envelopes of messages to the swarm, with as few signatures as possible. Each can be verified alone.
