@@ -79,10 +79,10 @@
 #define DTT_VERSION_MAJOR 0
 
 // The version of this header.
-#define DTT_VERSION_MINOR 1
+#define DTT_VERSION_MINOR 2
 
 // The version of this header.
-#define DTT_VERSION_PATCH 12
+#define DTT_VERSION_PATCH 0
 
 // The version of the ABI, which is also in the library's soname. As long as it stays the same, functions, numbers and
 // options are only added.

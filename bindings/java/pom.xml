@@ -5,7 +5,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dtt</groupId>
   <artifactId>dtt-java-tests</artifactId>
-  <version>0.1.12</version>
+  <version>0.2.0</version>
   <packaging>jar</packaging>
 
   <properties>
@@ -17,7 +17,7 @@
     <dependency>
       <groupId>dtt</groupId>
       <artifactId>dtt</artifactId>
-      <version>0.1.12</version>
+      <version>0.2.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -5,7 +5,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dtt</groupId>
   <artifactId>dtt</artifactId>
-  <version>0.1.12</version>
+  <version>0.2.0</version>
   <packaging>jar</packaging>
   <name>dtt</name>
   <description>Programs find each other by a topic's name and a shared secret, and talk</description>

@@ -22,9 +22,9 @@ android {
 kotlin { compilerOptions { jvmTarget.set(JvmTarget.JVM_17) } }
 
 dependencies {
-    implementation("dtt:dtt-android:0.1.12")
+    implementation("dtt:dtt-android:0.2.0")
     // Local unit tests run on this computer. The jar of `make jar` has its native library, which the AAR lacks.
-    testImplementation("dtt:dtt:0.1.12")
+    testImplementation("dtt:dtt:0.2.0")
     testImplementation("junit:junit:4.13.2")
     androidTestImplementation("androidx.test:runner:1.6.2")
 }

@@ -12,9 +12,9 @@ use super::{
 /// The version of this header.
 pub const DTT_VERSION_MAJOR: u32 = 0;
 /// The version of this header.
-pub const DTT_VERSION_MINOR: u32 = 1;
+pub const DTT_VERSION_MINOR: u32 = 2;
 /// The version of this header.
-pub const DTT_VERSION_PATCH: u32 = 12;
+pub const DTT_VERSION_PATCH: u32 = 0;
 /// The version of the ABI, which is also in the library's soname. As long as it stays the same, functions, numbers and
 /// options are only added.
 pub const DTT_ABI_VERSION: u32 = 0;
