@@ -1,5 +1,7 @@
 """One member fetches a file from another in pieces, is interrupted, and resumes. Both run in this process.
 
+The members meet on a testnet, so the program needs no internet. On different machines, each would start `dtt.Node()`.
+
 usage: file_transfer.py
 """
 
@@ -54,7 +56,7 @@ async def fetch(topic: dtt.Topic, member: dtt.NodeId, path: Path) -> None:
 async def main() -> None:
     ticket, folder = dtt.Ticket.create("Files"), Path(tempfile.mkdtemp())
     (folder / "film").write_bytes(os.urandom(20_000_000))
-    async with dtt.Node() as owner, dtt.Node() as guest:
+    async with dtt.Testnet() as dht, dtt.Node(dht.node_config()) as owner, dtt.Node(dht.node_config()) as guest:
         async with owner.join(ticket, on_request=offer(folder / "film")), guest.join(ticket) as topic:
             await topic.joined()
             copy = folder / "copy"

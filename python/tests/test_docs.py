@@ -21,7 +21,7 @@ from dtt.cli._chat import _messages
 ROOT = Path(__file__).parents[2]
 INTRODUCTIONS = ["docs/languages/python.md", "python/README.md"]
 DOCUMENTS = [*INTRODUCTIONS, "docs/guides/offline.md", "docs/guides/secrets.md"]
-# Each of these pages has programs that need no partner, and whose comments say what they print.
+# The programs of these pages run all their members on a testnet of their own, and their comments say what they print.
 SELF_CONTAINED = [
     *sorted(f"docs/concepts/{page.name}" for page in ROOT.glob("docs/concepts/*.md")),
     "docs/guides/recipes.md",
@@ -53,7 +53,7 @@ def partners(source: str) -> set[str]:
 
 
 def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
-    """What runs on the public network runs here on the testnet."""
+    """Starts a program that is written for the public network, with its nodes moved to the testnet."""
     source = re.sub(r"\b(dtt|blocking)\.Node\((?=\)|secret_key|dir=)", r"\1.Node(NODE, ", source).replace("…", "...")
     program = HEAD.format(testnet.bootstrap) + source
     settings = {"SECRET": "our secret", "NEW_SECRET": "our new secret", "DTT_BOOTSTRAP": ",".join(testnet.bootstrap)}
@@ -63,6 +63,20 @@ def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
+    )
+
+
+def run_as_printed(source: str) -> subprocess.CompletedProcess[str]:
+    """Runs the unchanged text of a program that has all its members in one process."""
+    # This is checked first, because a node without the testnet's configuration would reach beyond this machine.
+    public_nodes = re.findall(r"\bNode\((?!dht\.node_config\().*", source)
+    assert public_nodes == [], "these nodes need the internet"
+    return subprocess.run(
+        [sys.executable, "-c", source],
+        env=os.environ | {"SECRET": "our secret"},
+        capture_output=True,
+        text=True,
+        timeout=2 * PATIENCE,
     )
 
 
@@ -135,20 +149,18 @@ def test_the_bot_answers_a_line_of_the_chat(testnet: dtt.Testnet) -> None:
     assert (answer.nick, answer.text.isdigit()) == ("bot", True), answer
 
 
-def test_the_file_transfer_ends_with_an_equal_copy(testnet: dtt.Testnet) -> None:
-    process = start(testnet, (ROOT / "examples/python/file_transfer.py").read_text())
-    output, errors = process.communicate(timeout=2 * PATIENCE)
-    assert (process.returncode, output.splitlines()[-1:], errors) == (0, ["True"], ""), output
+def test_the_file_transfer_ends_with_an_equal_copy() -> None:
+    result = run_as_printed((ROOT / "examples/python/file_transfer.py").read_text())
+    assert (result.returncode, result.stdout.splitlines()[-1:], result.stderr) == (0, ["True"], ""), result.stdout
 
 
 @pytest.mark.parametrize(("name", "source"), blocks(SELF_CONTAINED), ids=[name for name, _ in blocks(SELF_CONTAINED)])
-def test_a_program_prints_what_the_page_says(testnet: dtt.Testnet, name: str, source: str) -> None:
-    process = start(testnet, source)
-    output, errors = process.communicate(timeout=2 * PATIENCE)
+def test_a_program_prints_what_the_page_says(name: str, source: str) -> None:
+    result = run_as_printed(source)
     says = re.findall(r"# prints: (.*)", source)
     assert says, name
-    printed = [line for line in output.splitlines() if line in says]
-    assert (process.returncode, printed, unannounced(errors, source)) == (0, says, ""), output
+    printed = [line for line in result.stdout.splitlines() if line in says]
+    assert (result.returncode, printed, unannounced(result.stderr, source)) == (0, says, ""), result.stdout
 
 
 def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Testnet) -> None:
