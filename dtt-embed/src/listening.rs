@@ -81,7 +81,7 @@ impl Listening {
     /// queue of its own, and keeps the topic open.
     pub fn start(topic: &Topic, listener: impl Listener) -> Result<Arc<Self>> {
         let _context = runtime::handle()?.enter();
-        let listening = Self::new(topic.instance(), Arc::default(), Owned::new(topic.subscribe().with_gaps()));
+        let listening = Self::new(topic.instance(), Arc::default(), Owned::new(topic.subscribe()));
         listening.clone().begin(listener, VecDeque::new())?;
         Ok(listening)
     }

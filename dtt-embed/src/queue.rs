@@ -27,7 +27,7 @@ use crate::{
 /// A subscriber's own bounded queue of events. It keeps its topic open until it is closed or dropped.
 ///
 /// Several threads may read it at once, each in any way. Each event goes to one reader. A queue with a listener has
-/// no other reader. Missing messages come as [`Event::Gap`].
+/// no other reader.
 pub struct Queue {
     /// The number of its topic. The number does not keep the topic open; the engine's queue does.
     topic: u64,
@@ -91,7 +91,7 @@ impl Queue {
 
     fn of(topic: &Topic, events: Events, listeners: Arc<Listeners>) -> Self {
         let bell = Arc::new(Bell::default());
-        let source = Source::Reading(Owned::new(events.with_gaps()));
+        let source = Source::Reading(Owned::new(events));
         let state = Mutex::new(State { taken: VecDeque::new(), source });
         Self { topic: topic.instance(), listeners, waker: bell.clone().into(), bell, state }
     }

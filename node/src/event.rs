@@ -66,11 +66,11 @@ impl Event {
             Of::Received(message) => Self::received(message),
             Of::NeighborUp(peer) => Self::NeighborUp { peer: hex(peer.as_bytes()) },
             Of::NeighborDown(peer) => Self::NeighborDown { peer: hex(peer.as_bytes()) },
-            Of::Gap(gap) => Self::Missed {
-                author: hex(gap.author.as_bytes()),
-                session: gap.session as f64,
-                first: gap.first as f64,
-                count: gap.count as f64,
+            Of::Missed { author, session, first, count } => Self::Missed {
+                author: hex(author.as_bytes()),
+                session: session as f64,
+                first: first as f64,
+                count: count as f64,
             },
             Of::Lagged(missed) => Self::Lagged { missed: missed.map(|missed| missed as f64) },
             Of::StateChanged(state) => Self::StateChanged { state: state_name(state) },

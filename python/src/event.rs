@@ -1,6 +1,6 @@
 //! The events: frozen classes. Their fields are Python objects already, so reading them costs nothing.
 
-use dtt_core::{DeliveryScope, EndpointId, Event, Gap, Message, TopicState};
+use dtt_core::{DeliveryScope, EndpointId, Event, Message, TopicState};
 use pyo3::{
     IntoPyObjectExt,
     prelude::*,
@@ -372,7 +372,7 @@ impl Maker {
             Event::Received(message) => Bound::new(py, self.received(py, &message)?)?.into_any(),
             Event::NeighborUp(peer) => Bound::new(py, NeighborUp { peer: self.peer(py, peer)? })?.into_any(),
             Event::NeighborDown(peer) => Bound::new(py, NeighborDown { peer: self.peer(py, peer)? })?.into_any(),
-            Event::Gap(Gap { author, session, first, count, .. }) => {
+            Event::Missed { author, session, first, count } => {
                 Bound::new(py, Missed { author: self.peer(py, author)?, first, count, session: Some(session) })?
                     .into_any()
             }

@@ -56,7 +56,7 @@ impl Topic {
     }
 
     pub fn subscribe(&self) -> Queue {
-        Queue(Rc::new(self.topic.subscribe().with_gaps().into()))
+        Queue(Rc::new(self.topic.subscribe().into()))
     }
 
     #[wasm_bindgen(js_name = memberChanges)]

@@ -129,8 +129,8 @@ pub fn event(event: Event) -> Option<JsValue> {
         Event::Received(message) => received(&message),
         Event::NeighborUp(peer) => object! { type: "neighborUp", peer: peer.to_string() },
         Event::NeighborDown(peer) => object! { type: "neighborDown", peer: peer.to_string() },
-        Event::Gap(it) => object! {
-            type: "missed", author: it.author.to_string(), session: it.session as f64, first: it.first as f64, count: it.count as f64
+        Event::Missed { author, session, first, count } => object! {
+            type: "missed", author: author.to_string(), session: session as f64, first: first as f64, count: count as f64
         },
         Event::Lagged(missed) => object! { type: "lagged", missed: missed.map(|it| it as f64) },
         Event::StateChanged(it) => object! { type: "stateChanged", state: state(it) },

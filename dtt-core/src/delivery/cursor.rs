@@ -15,7 +15,7 @@ use crate::{
 pub(crate) fn is_unlogged(event: &Event) -> bool {
     match event {
         Event::Received(message) => matches!(message.scope, DeliveryScope::Neighbors),
-        Event::Gap(_) | Event::HistoryEnd => false,
+        Event::Missed { .. } | Event::HistoryEnd => false,
         _ => true,
     }
 }
@@ -178,7 +178,7 @@ impl Reader {
                     let seen = self.seen.entry(session_id).or_default();
                     let new = Ranges::of(first, end).without(seen);
                     let gaps = new.iter().filter_map(|(first, end)| Gap::new(&session_id, first, end));
-                    events.extend(gaps.map(Event::Gap));
+                    events.extend(gaps.map(Event::from));
                     seen.insert_range(first, end);
                 }
                 None if events.last() == Some(&Event::Lagged(None)) => {}

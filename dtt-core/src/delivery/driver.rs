@@ -470,7 +470,7 @@ impl DeliveryDriver {
 fn event_of(output: Output) -> Event {
     match output {
         Output::Message(message) => Event::Received(message),
-        Output::Gap(gap) => Event::Gap(gap),
+        Output::Gap(gap) => gap.into(),
         Output::Lagged => Event::Lagged(None),
         Output::HistoryEnd => Event::HistoryEnd,
     }

@@ -148,11 +148,11 @@ fn events_of(items: Vec<Deferred>, mut found: Found, keys: &AuthorKeys, own: End
             let message =
                 Message { replayed: run.replayed, late: run.late, cursor: None, delivered_from: own, ..logged };
 
-            events.extend(Gap::new(&run.id, next, number).map(Event::Gap));
+            events.extend(Gap::new(&run.id, next, number).map(Event::from));
             events.push(Event::Received(message));
             next = number + 1;
         }
-        events.extend(Gap::new(&run.id, next, run.numbers.end).map(Event::Gap));
+        events.extend(Gap::new(&run.id, next, run.numbers.end).map(Event::from));
     }
     events
 }

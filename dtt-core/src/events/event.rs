@@ -19,10 +19,12 @@ pub enum Event {
     /// A message came in.
     Received(Message),
     /// Messages of an author are missing here: this node lacked them, and no other member had them. Only topics of protocol version 2
-    /// report this. [`crate::Events::with_gaps`] also reports the session.
+    /// report this.
     Missed {
         /// The id of the node that wrote them.
         author: EndpointId,
+        /// The author's session: see [`crate::Origin::session`]. It is 0 if a log of format 1 has noted the loss.
+        session: u64,
         /// The number of the first one, as [`crate::Origin`] has it.
         first: u64,
         /// How many.
@@ -52,8 +54,12 @@ pub enum Event {
     MemberChanged(Member),
     /// A member has left, or nobody can reach it.
     MemberLeft(Member),
-    /// [`Event::Missed`] with the author's session. It comes in its place after [`crate::Events::with_gaps`].
-    Gap(Gap),
+}
+
+impl From<Gap> for Event {
+    fn from(Gap { author, session, first, count }: Gap) -> Self {
+        Self::Missed { author, session, first, count }
+    }
 }
 
 impl Event {

@@ -57,8 +57,7 @@ pub struct Origin {
 
 /// Messages of one session that a subscriber does not get: nobody had them, or they were trimmed, damaged or too large.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub struct Gap {
+pub(crate) struct Gap {
     /// The id of the node that wrote them.
     pub author: EndpointId,
     /// The author's session: see [`Origin::session`]. It is 0 in a gap that a log of format 1 has noted.

@@ -16,7 +16,8 @@ mod queue;
 #[cfg(feature = "net")]
 mod subscribers;
 
-pub use self::message::{Gap, Message, MessageId, Origin};
+pub(crate) use self::message::Gap;
+pub use self::message::{Message, MessageId, Origin};
 #[cfg(feature = "net")]
 pub use self::{event::Event, member::Member, queue::Events};
 #[cfg(feature = "net")]

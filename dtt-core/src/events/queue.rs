@@ -14,7 +14,6 @@ use super::{
     coalescing::{coalesce, describes_state},
     event::Event,
     history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits, Queued, Source},
-    message::Gap,
 };
 use crate::base::{sync::Unpoisoned, time::Instant};
 
@@ -43,13 +42,6 @@ impl fmt::Debug for Events {
 impl Events {
     pub(crate) fn new(queue: Arc<Queue>, keep: Option<Keep>) -> Self {
         Self { queue, _keep: keep }
-    }
-
-    /// Reports missing messages as [`Event::Gap`], which names their session, in place of [`Event::Missed`].
-    #[must_use]
-    pub fn with_gaps(self) -> Self {
-        self.queue.lock().has_gaps = true;
-        self
     }
 
     /// The next event; `None` when the topic or the queue is closed and everything has been read.
@@ -145,7 +137,6 @@ pub(crate) struct State {
     bytes: usize,
     /// Whether the reader has read everything at least once since it missed something.
     keeps_up: bool,
-    has_gaps: bool,
     /// Set until the reader has worked off its history.
     history: Option<Box<History>>,
     closed: bool,
@@ -418,12 +409,7 @@ impl State {
                 writer.wake();
             }
         }
-        match event {
-            Some(Event::Gap(Gap { author, first, count, .. })) if !self.has_gaps => {
-                Some(Event::Missed { author, first, count })
-            }
-            event => event,
-        }
+        event
     }
 
     fn pop_front(&mut self) -> Option<Event> {

@@ -121,7 +121,7 @@ pub async fn wait_for<T>(events: &mut Events, mut fits: impl FnMut(Event) -> Opt
 pub async fn next_message(events: &mut Events) -> Message {
     wait_for(events, |event| match event {
         Event::Received(message) => Some(message),
-        Event::Missed { author, first, count } => panic!("missed {count} of {author} from {first}"),
+        Event::Missed { author, first, count, .. } => panic!("missed {count} of {author} from {first}"),
         _ => None,
     })
     .await

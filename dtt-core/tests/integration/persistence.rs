@@ -190,7 +190,7 @@ fn a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice
 
 /// All events of a queue that ends by itself.
 async fn all(events: Events) -> Vec<Event> {
-    within(60, events.with_gaps().collect()).await
+    within(60, events.collect()).await
 }
 
 fn messages(events: Vec<Event>) -> Vec<Message> {
@@ -218,17 +218,11 @@ async fn a_full_log_reports_what_it_has_trimmed_and_its_file_stays_small() {
     topic.close().await;
     let topic = a.join(NAME, SECRET, options).await.unwrap();
     let events = all(topic.stored_after(0).unwrap()).await;
-    let Event::Gap(gap) = events[0] else { panic!("{:?}", events[0]) };
-    assert_eq!((gap.author, gap.session, gap.first), (a.id(), last.unwrap().session, 0));
+    let Event::Missed { author, session, first, count } = events[0] else { panic!("{:?}", events[0]) };
+    assert_eq!((author, session, first), (a.id(), last.unwrap().session, 0));
     let numbers: Vec<u64> = messages(events).iter().map(|message| message.origin.unwrap().number).collect();
-    assert_eq!(numbers, (gap.count..3000).collect::<Vec<_>>());
+    assert_eq!(numbers, (count..3000).collect::<Vec<_>>());
     assert!(numbers.len() > 400 && topic.stats().stored_bytes <= SIZE as u64, "{} messages", numbers.len());
-    let missed = within(60, topic.stored_after(0).unwrap().next()).await;
-    assert_eq!(
-        missed,
-        Some(Event::Missed { author: a.id(), first: 0, count: gap.count }),
-        "as released programs know it"
-    );
     let file = std::fs::metadata(folder.file("a")).unwrap();
     assert!(file.blocks() * 512 < (4 * SIZE + (4 << 20)) as u64, "{} blocks", file.blocks());
 }
@@ -326,7 +320,9 @@ fn describe(event: &Event) -> Value {
                 "sha256": data_encoding::HEXLOWER.encode(&Sha256::digest(&message.content)),
             })
         }
-        Event::Gap(gap) => json!({ "author": gap.author.to_string(), "first": gap.first, "count": gap.count }),
+        Event::Missed { author, first, count, .. } => {
+            json!({ "author": author.to_string(), "first": first, "count": count })
+        }
         other => panic!("{other:?}"),
     }
 }

@@ -41,7 +41,7 @@ impl Record {
                 *next = origin.number + 1;
                 self.received += 1;
             }
-            Event::Missed { author, first, count } => {
+            Event::Missed { author, first, count, .. } => {
                 println!("missed {count} of {author} from {first}");
                 self.missed += count;
                 // Only one session of an author speaks at a time.

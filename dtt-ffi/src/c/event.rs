@@ -115,7 +115,7 @@ pub unsafe extern "C" fn dtt_event_kind(event: *const dtt_event_t) -> dtt_event_
             Event::Lagged(_) => DTT_EVENT_LAGGED,
             Event::StateChanged(_) => DTT_EVENT_STATE_CHANGED,
             Event::KeyInUse => DTT_EVENT_KEY_IN_USE,
-            Event::Gap(_) => DTT_EVENT_MISSED,
+            Event::Missed { .. } => DTT_EVENT_MISSED,
             Event::HistoryEnd => DTT_EVENT_HISTORY_END,
             Event::MemberJoined(_) => DTT_EVENT_MEMBER_JOINED,
             Event::MemberChanged(_) => DTT_EVENT_MEMBER_CHANGED,
@@ -173,7 +173,7 @@ fn origin_of(event: &Event) -> Option<&Origin> {
 pub unsafe extern "C" fn dtt_event_author(event: *const dtt_event_t) -> *const u8 {
     peek(std::ptr::null(), || {
         let author = match &handle::borrow(event, "event")?.0 {
-            Event::Gap(gap) => Some(&gap.author),
+            Event::Missed { author, .. } => Some(author),
             event => origin_of(event).map(|origin| &origin.author),
         };
         Ok(author.map_or(std::ptr::null(), |author: &EndpointId| author.as_bytes().as_ptr()))
@@ -187,7 +187,7 @@ pub unsafe extern "C" fn dtt_event_author(event: *const dtt_event_t) -> *const u
 pub unsafe extern "C" fn dtt_event_number(event: *const dtt_event_t) -> u64 {
     peek(0, || {
         Ok(match &handle::borrow(event, "event")?.0 {
-            Event::Gap(gap) => gap.first,
+            Event::Missed { first, .. } => *first,
             event => origin_of(event).map_or(0, |origin| origin.number),
         })
     })
@@ -202,7 +202,7 @@ pub unsafe extern "C" fn dtt_event_number(event: *const dtt_event_t) -> u64 {
 pub unsafe extern "C" fn dtt_event_session(event: *const dtt_event_t) -> u64 {
     peek(0, || {
         Ok(match &handle::borrow(event, "event")?.0 {
-            Event::Gap(gap) => gap.session,
+            Event::Missed { session, .. } => *session,
             event => origin_of(event).map_or(0, |origin| origin.session),
         })
     })
@@ -257,7 +257,7 @@ pub unsafe extern "C" fn dtt_event_missed(event: *const dtt_event_t) -> u64 {
     peek(0, || {
         Ok(match handle::borrow(event, "event")?.0 {
             Event::Lagged(missed) => missed.unwrap_or(MISSED_UNKNOWN),
-            Event::Gap(gap) => gap.count,
+            Event::Missed { count, .. } => count,
             _ => 0,
         })
     })

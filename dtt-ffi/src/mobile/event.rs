@@ -5,7 +5,7 @@ use std::{
     time::SystemTime,
 };
 
-use dtt_core::{DeliveryScope, Gap};
+use dtt_core::DeliveryScope;
 use dtt_embed::representable;
 
 use super::ids::NodeId;
@@ -194,7 +194,7 @@ impl From<dtt_core::Message> for Message {
 pub(super) fn event(event: dtt_core::Event) -> Option<Event> {
     Some(match event {
         dtt_core::Event::Received(message) => Event::Received { message: message.into() },
-        dtt_core::Event::Gap(Gap { author, session, first, count, .. }) => {
+        dtt_core::Event::Missed { author, session, first, count } => {
             Event::Missed { author: author.into(), first, count, session }
         }
         dtt_core::Event::HistoryEnd => Event::HistoryEnd,

@@ -123,8 +123,9 @@ async fn read(id: &str, events: &mut Events, mut left: u64) {
                 left -= 1;
             }
             Event::Lagged(count) => println!("{id} item lagged {}", count.unwrap_or(0)),
-            Event::Missed { author, first, count } => println!("{id} item missed {count} {author} {first} 0"),
-            Event::Gap(gap) => println!("{id} item missed {} {} {} {}", gap.count, gap.author, gap.first, gap.session),
+            Event::Missed { author, session, first, count } => {
+                println!("{id} item missed {count} {author} {first} {session}");
+            }
             _ => {}
         }
     }
@@ -413,7 +414,7 @@ impl Driver {
                 let sent = topic(name).post(bytes(content)?).await?;
                 topic(name).confirm(sent, stores, limit).await?;
             }
-            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe().with_gaps()),
+            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe()),
             ["subscribe", new, name, cursor] => queue(new, topic(name).subscribe_after(cursor.parse()?)?),
             ["stored", new, name, cursor] => queue(new, topic(name).stored_after(cursor.parse()?)?),
             ["read", name, count] => read(id, &mut *self.queues.get(name).lock().await, count.parse()?).await,

@@ -27,7 +27,7 @@ pub(crate) fn read_log(
         let node = Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(key).build()).await?;
         let config = TopicConfig::builder().log(LogConfig::builder().path(Some(path)).build()).build();
         let topic = node.join_ticket(&ticket, JoinOptions::default().config(config)).await?;
-        let events = topic.stored_after(0)?.with_gaps().collect().await;
+        let events = topic.stored_after(0)?.collect().await;
         let values = topic.local_values("#")?.into_values().collect();
         let bytes = topic.stats().value_bytes;
         node.close().await;

@@ -135,8 +135,8 @@ impl Program {
         let service = Service { process: self.process, start: self.start, trace: self.trace.clone(), topics };
         *lock(&self.open) = Some((node.clone(), topic.clone()));
         let trace::Process { reads_live, reads_log, .. } = lock(&self.trace).processes[self.process];
-        let cursor = reads_log.then(|| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
-        let live = (reads_live || self.member.steady_pace.is_some()).then(|| topic.subscribe().with_gaps());
+        let cursor = reads_log.then(|| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log"));
+        let live = (reads_live || self.member.steady_pace.is_some()).then(|| topic.subscribe());
         let reading = async {
             tokio::join!(
                 self.read(live),
@@ -183,8 +183,8 @@ impl Program {
         process.recovered = process.closing.is_none().then_some(recovered);
     }
 
-    async fn read_all(&self, events: Events) -> Vec<Seen> {
-        let (mut events, mut all) = (events.with_gaps(), Vec::new());
+    async fn read_all(&self, mut events: Events) -> Vec<Seen> {
+        let mut all = Vec::new();
         while let Some(event) = events.next().await {
             all.extend(self.seen(&event));
         }
@@ -454,8 +454,8 @@ impl Program {
                 // A fetched message has the largest number of hops. iroh-gossip shows that number only as text.
                 is_fetched: format!("{:?}", message.scope) == format!("Swarm(Round({}))", u16::MAX),
             },
-            Event::Gap(gap) => {
-                Seen::Gap { author: gap.author, session: gap.session, numbers: gap.first..gap.first + gap.count }
+            Event::Missed { author, session, first, count } => {
+                Seen::Gap { author: *author, session: *session, numbers: *first..first + count }
             }
             Event::Lagged(None) => Seen::Lagged,
             Event::Lagged(Some(_)) => Seen::Overflow,

@@ -14,7 +14,7 @@ impl Program {
             return;
         }
 
-        let mut events = self.subscribe_as_reader(topic).with_gaps();
+        let mut events = self.subscribe_as_reader(topic);
         while let Some(first) = events.next().await {
             let waiting = std::iter::from_fn(|| events.next().now_or_never().flatten());
             let cursor = std::iter::once(first).chain(waiting).filter_map(|event| self.handle(&event)).last();

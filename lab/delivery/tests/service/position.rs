@@ -137,15 +137,15 @@ fn a_position_holds_no_message_back_and_the_trimmed_ones_are_reported() {
         member.exit().await;
 
         let member = start(&machine, &ticket).await;
-        let mut events = member.call(|topic| async move { topic.subscribe().with_gaps() }).await;
-        let Event::Gap(gap) = next_report(&mut events).await else { panic!("the loss is not named") };
-        assert_eq!(gap.first, 1);
+        let mut events = member.call(|topic| async move { topic.subscribe() }).await;
+        let Event::Missed { first, .. } = next_report(&mut events).await else { panic!("the loss is not named") };
+        assert_eq!(first, 1);
     });
 }
 
 async fn next_report(events: &mut dtt_core::Events) -> Event {
     loop {
-        if let event @ (Event::Received(_) | Event::Gap(_) | Event::Lagged(_)) = events.next().await.unwrap() {
+        if let event @ (Event::Received(_) | Event::Missed { .. } | Event::Lagged(_)) = events.next().await.unwrap() {
             return event;
         }
     }

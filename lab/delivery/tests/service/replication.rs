@@ -56,7 +56,7 @@ fn a_session_that_nobody_holds_is_reported() {
         sleep(seconds(60.0)).await;
         author.publish(numbered(0..3, 4)).await;
         machine.set_cut_off(false);
-        assert_eq!(next_delivery(&mut events).await, Event::Missed { author: author.id(), first: 0, count: 3 });
+        assert_missed(next_delivery(&mut events).await, author.id(), 0..3);
     });
 }
 

@@ -259,6 +259,13 @@ pub(crate) async fn next_delivery(events: &mut Events) -> Event {
     }
 }
 
+/// Checks that the event reports the loss of exactly these messages of an author.
+#[track_caller]
+pub(crate) fn assert_missed(event: Event, of: dtt_core::EndpointId, numbers: Range<u32>) {
+    let Event::Missed { author, first, count, .. } = event else { panic!("no loss is reported: {event:?}") };
+    assert_eq!((author, first..first + count), (of, numbers.start.into()..numbers.end.into()));
+}
+
 /// The next message. Nothing is lost before it.
 pub(crate) async fn next_message(events: &mut Events) -> Message {
     match timeout(LONG, next_delivery(events)).await.expect("a message comes") {

@@ -185,7 +185,7 @@ async fn finds_damage(events: &mut Events, author: &Member) -> (u32, u64) {
                 cursor = message.cursor.unwrap();
             }
             other => {
-                assert_eq!(other, Event::Missed { author: author.id(), first: expected.into(), count: 1 });
+                assert_missed(other, author.id(), expected..expected + 1);
                 missed.push(expected);
             }
         }
@@ -270,8 +270,8 @@ fn the_wait_for_an_authors_log_ends_after_two_minutes() {
             author.publish([numbered(1..2, 500_000), numbered(2..3, 4)].concat()).await;
             sleep(seconds(0.03)).await;
             author.kill();
-            let missed = Event::Missed { author: author.id(), first: 1, count: 1 };
-            assert_within(millis(async { assert_eq!(next_delivery(&mut events).await, missed) }).await, wait);
+            let missed = async { assert_missed(next_delivery(&mut events).await, author.id(), 1..2) };
+            assert_within(millis(missed).await, wait);
             assert_within(millis(receives(&mut events, 2..3)).await, 0..1);
         }
     });
@@ -312,8 +312,7 @@ fn a_log_does_not_wait_for_an_author_that_left_before_it_joined() {
             let mut events = b.meet(&member).await.subscribe_after(0).await;
             let history = async {
                 if uncached > 0 {
-                    let missed = Event::Missed { author: author.id(), first: 0, count: uncached.into() };
-                    assert_eq!(next_delivery(&mut events).await, missed);
+                    assert_missed(next_delivery(&mut events).await, author.id(), 0..uncached);
                 }
                 receives(&mut events, 3..6).await;
                 while events.next().await.unwrap() != Event::HistoryEnd {}
