@@ -89,10 +89,13 @@ pub(crate) struct Missed {
     session: Option<u64>,
 }
 
-/// Events are missing here. Either this subscriber was too slow and its queue was full, or the gossip layer lost them.
+/// Events may be missing here. If :attr:`missed` is a number, this subscriber was too slow, and its queue was full.
+///
+/// If :attr:`missed` is None, reading faster does not help. For example, a log has trimmed messages before this subscriber got them, a
+/// keeper went away before it had said what it holds, or the log does not know the subscriber's cursor.
 #[pyclass(frozen, module = "dtt")]
 pub(crate) struct Lagged {
-    /// Their exact number. None if the gossip layer lost them, since it does not count.
+    /// The exact number of events that the queue has dropped, or None if nobody can name or count the missing messages.
     #[pyo3(get)]
     missed: Option<u64>,
 }
