@@ -813,9 +813,9 @@ public:
     // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.
     config &delivery_slow_members(const std::string &value) { return set("delivery.slow_members", value); }
     // Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    // It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
-    // bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
-    // Default: false.
+    // With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
+    // the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
+    // holds fewer. Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the

@@ -167,8 +167,9 @@ class DeliveryConfig(Options, prefix="delivery."):
     ``skip`` them, which the neighbor reports as missed."""
     batch_signatures: bool = False
     """Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
-    bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them."""
+    With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
+    the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
+    holds fewer."""
     keepers: Sequence[str] = ()
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
     until one of these keepers has answered, and ``sync`` until one has stored this node's messages and values.

@@ -56,9 +56,9 @@ settings! {
         /// What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or `skip` them, which
         /// the neighbor reports as missed.
         slow_members: SlowMembers = "wait";
-        /// Whether small messages that are queued together share one signature, which makes bursts several times faster. It adds no
-        /// delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161 bytes larger, so they slow a
-        /// weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
+        /// Whether small messages that are queued together share one signature, which makes bursts several times faster. With a log, only
+        /// broadcasts that are pending together share one, and one call at a time is slower than without the option. Messages that share a
+        /// signature are up to 161 bytes larger, so they slow a weak link, and a log holds fewer.
         batch_signatures: bool = "false";
     }
     lend {

@@ -5173,9 +5173,9 @@ public struct DeliveryConfig: Equatable, Hashable {
     public var slowMembers: SlowMembers?
     /**
      * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-     * It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
-     * bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
-     * Default: false.
+     * With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
+     * the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
+     * holds fewer. Default: false.
      */
     public var batchSignatures: Bool?
     /**
@@ -5229,9 +5229,9 @@ public struct DeliveryConfig: Equatable, Hashable {
          */slowMembers: SlowMembers? = nil,
         /**
          * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-         * It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
-         * bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
-         * Default: false.
+         * With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
+         * the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
+         * holds fewer. Default: false.
          */batchSignatures: Bool? = nil,
         /**
          * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one

@@ -9240,9 +9240,9 @@ data class DeliveryConfig (
     ,
     /**
      * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-     * It adds no delay. With a log, only broadcasts that are pending together share one. Such messages are up to 161
-     * bytes larger, so they slow a weak link, and a log holds fewer. Versions 0.1.0-4 and earlier cannot read them.
-     * Default: false.
+     * With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
+     * the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
+     * holds fewer. Default: false.
      */
     val `batchSignatures`: kotlin.Boolean? = null
     ,
