@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import signal
@@ -10,6 +11,7 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import pytest
 from conftest import PATIENCE
@@ -69,7 +71,8 @@ def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
 def run_as_printed(source: str) -> subprocess.CompletedProcess[str]:
     """Runs the unchanged text of a program that has all its members in one process."""
     # This is checked first, because a node without the testnet's configuration would reach beyond this machine.
-    public_nodes = re.findall(r"\bNode\((?!dht\.node_config\().*", source)
+    calls = [ast.unparse(part) for part in ast.walk(ast.parse(source)) if isinstance(part, ast.Call)]
+    public_nodes = [call for call in calls if re.match(r"[\w.]*\bNode\((?!dht\.node_config\()", call)]
     assert public_nodes == [], "these nodes need the internet"
     return subprocess.run(
         [sys.executable, "-c", source],
@@ -161,6 +164,13 @@ def test_a_program_prints_what_the_page_says(name: str, source: str) -> None:
     assert says, name
     printed = [line for line in result.stdout.splitlines() if line in says]
     assert (result.returncode, printed, unannounced(result.stderr, source)) == (0, says, ""), result.stdout
+
+
+def test_the_test_on_the_page_about_testing_passes() -> None:
+    """Its program only defines a test, which running the file does not call."""
+    names: dict[str, Any] = {}
+    exec(dict(blocks())["docs/guides/offline.md 1"], names)
+    names["test_two_of_them_meet"]()
 
 
 def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Testnet) -> None:
