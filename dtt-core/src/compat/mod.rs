@@ -4,14 +4,10 @@
 mod auto_discovery;
 #[cfg(feature = "net")]
 mod foreign_gossip;
-pub(crate) mod paths;
 #[cfg(feature = "net")]
 mod record_publisher;
 #[cfg(feature = "net")]
-mod renamed;
-#[cfg(feature = "net")]
 mod replication;
-pub mod talk;
 #[cfg(feature = "net")]
 mod v1;
 

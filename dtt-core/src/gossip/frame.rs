@@ -151,6 +151,24 @@ pub(super) fn delivery_scope(scope: plumtree::Scope) -> DeliveryScope {
 mod tests {
     use super::*;
 
+    /// The bytes are those that 0.1.12 sends.
+    #[test]
+    fn a_role_follows_a_join() {
+        const JOIN: &[u8] = &[0, 0, 0];
+        for (bytes, role) in [
+            (&[0, 0, 0][..], Role::Member),
+            (&[0, 0, 1], Role::Keeper),
+            (&[1, 0], Role::Leaf),
+            (&[1, 1], Role::ReadingLeaf),
+        ] {
+            let frame = [JOIN, bytes].concat();
+            let message = decode(&frame, 4096).unwrap();
+            assert!(matches!(message, Message::WithRole(_, read) if read == role), "{message:?}");
+            assert_eq!(encode(&message, 4096).unwrap()[LENGTH..], frame);
+        }
+        assert!(matches!(decode(JOIN, 4096), Some(Message::Membership(_))));
+    }
+
     #[test]
     fn farewells_are_what_the_state_machine_reads() {
         for (frame, alive) in [(DISCONNECT_LEAVING, "alive: false"), (DISCONNECT_ALIVE, "alive: true")] {

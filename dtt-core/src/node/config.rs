@@ -84,7 +84,6 @@ choices! {
         /// Not at all: the node dials peers only at the addresses in their records.
         Disabled = "disabled",
     }
-    old "none" = Disabled
 }
 
 settings! {

@@ -24,8 +24,6 @@ pub struct JoinOptions {
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(crate) has_accents: bool,
     pub(crate) access: Sources,
-    /// Options that apply only if the topic turns out to have `delivery.publish_only`.
-    pub(crate) leaf_options: Options,
 }
 
 impl JoinOptions {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dtt_core::{
     SecretKey, Ticket, TopicId,
+    lab::Card,
     simulation::{
         replication::{Advertisement, Capacity, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
         values::{self, Rank, Record, Role, Status},
     },
-    wire::v2::{Card, Envelope, Head, TopicKeys, Unsigned},
+    wire::v2::{Envelope, Head, TopicKeys, Unsigned},
 };
 use ed25519_dalek::SigningKey;
 use rand::{random, random_bool, random_range};

@@ -10,7 +10,7 @@ use std::{
 };
 
 use arbitrary::{Arbitrary, Unstructured};
-use dtt_core::kad::{Effort, Item, Kad, Output, Place, Urgency};
+use dtt_core::lab::kad::{Effort, Item, Kad, Output, Place, Urgency};
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use libfuzzer_sys::fuzz_target;
 use serde_bencode::value::Value;

@@ -5,7 +5,7 @@
 use std::{collections::HashSet, time::Duration};
 
 use arbitrary::Arbitrary;
-use dtt_core::plumtree::{Message, Output, Plumtree, Scope};
+use dtt_core::lab::plumtree::{Message, Output, Plumtree, Scope};
 use libfuzzer_sys::fuzz_target;
 
 #[derive(Debug, Arbitrary)]

@@ -4,8 +4,11 @@
 
 use arbitrary::{Arbitrary, Unstructured};
 use dtt_core::{
-    log::{Day, Has, Held, from_frame},
-    wire::v2::{BehindNat, Card, Detached, Forwarding, Introduction, Known, Question, Wanted},
+    lab::{
+        Card,
+        log::{Day, Has, Held, from_frame},
+    },
+    wire::v2::{BehindNat, Detached, Forwarding, Introduction, Known, Question, Wanted},
 };
 use libfuzzer_sys::fuzz_target;
 

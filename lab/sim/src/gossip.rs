@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use dtt_core::{
+use dtt_core::lab::{
     plumtree::{self, Plumtree},
     swarm::Swarm,
 };

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::{
-    kad::{Id, Item, Kad, Place},
+    lab::kad::{Id, Item, Kad, Place},
     tracker::SeenRecord,
 };
 use ed25519_dalek::{Signer, SigningKey};

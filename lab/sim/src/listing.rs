@@ -8,9 +8,9 @@ use std::{
 
 use bytes::Bytes;
 use dtt_core::{
-    members::Members,
+    lab::{Card, members::Members},
     tracker::PeerId,
-    wire::{TopicId, v2::Card},
+    wire::TopicId,
 };
 use ed25519_dalek::SigningKey;
 

@@ -405,15 +405,13 @@ fn check_filter(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Declares an enumeration whose values are the words of an option. Their comments are the documentation in every language. An
-/// `old` word still works.
+/// Declares an enumeration whose values are the words of an option. Their comments are the documentation in every language.
 macro_rules! choices {
     (
         $(#[doc = $doc:literal])+
         $type:ident, by default $default:ident {
             $($(#[doc = $about:literal])+ $value:ident = $text:literal,)+
         }
-        $(old $old:literal = $today:ident)?
     ) => {
         $(#[doc = $doc])+
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -446,7 +444,6 @@ macro_rules! choices {
             fn read(text: &str, limits: &$crate::config::table::Limits) -> Result<Self, String> {
                 match text {
                     $($text => Ok(Self::$value),)+
-                    $($old => Ok(Self::$today),)?
                     _ => Err(format!("{} is given, {limits} are possible", $crate::base::error::shown(text))),
                 }
             }

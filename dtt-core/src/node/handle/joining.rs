@@ -287,7 +287,6 @@ impl Node {
             None => own.clone(),
         };
         let config = self.inner.config.limit_neighbors(options.options.clone().over(config));
-        let config = if config.delivery().publish_only() { options.leaf_options.over(config) } else { config };
         config.check_role()?;
         platform::check_topic(&config)?;
         Ok(match &self.inner.folder {

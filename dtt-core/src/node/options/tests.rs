@@ -287,7 +287,7 @@ fn options_are_read_as_people_type_them() {
             "relays",
             "https://a.example/Token,https://b.example",
         ),
-        ("\u{FEFF}address-lookups\t=\u{A0}NONE", "address_lookups", "disabled"),
+        ("\u{FEFF}address-lookups\t=\u{A0}DISABLED", "address_lookups", "disabled"),
         ("address_hints = none", "address_hints", "off"),
         (r#"values.keys = [ "a/b", 'c]/#', ] # comment"#, "values.keys", "a/b,c]/#"),
         ("values.keys = [a]/b", "values.keys", "[a]/b"),

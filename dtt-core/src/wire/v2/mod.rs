@@ -29,7 +29,7 @@ pub mod access;
 #[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
 pub(crate) mod access;
 mod author;
-mod card;
+pub(crate) mod card;
 mod detached;
 mod envelope;
 mod epoch;
@@ -51,6 +51,8 @@ pub(crate) mod replication;
 mod reply;
 mod root;
 mod slot;
+#[cfg(all(test, feature = "net"))]
+mod tests;
 mod ticket;
 #[cfg(any(feature = "simulation", feature = "fuzzing"))]
 #[doc(hidden)]
@@ -59,7 +61,7 @@ pub mod values;
 pub(crate) mod values;
 
 pub use author::Author;
-pub use card::Card;
+pub(crate) use card::Card;
 pub use detached::Detached;
 pub use envelope::{Envelope, EnvelopeError, Head, Unsigned};
 #[cfg(feature = "net")]

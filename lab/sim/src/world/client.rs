@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, rc::Rc, time::Duration};
 
 use dtt_core::{
-    kad::{Effort, Item, Output, Urgency},
+    lab::kad::{Effort, Item, Output, Urgency},
     tracker::{Input, SeenRecord},
     wire::v2,
 };

@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dtt_core::{
+use dtt_core::lab::{
+    Card,
     members::{Members, Output},
-    wire::v2::Card,
 };
 use iroh_gossip::proto::{Command, topic::InEvent};
 use rand::RngExt;
