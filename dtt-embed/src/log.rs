@@ -191,7 +191,7 @@ mod tests {
         let ticket = topic.ticket(false).unwrap();
         let (text, log) = (ticket.to_text(), lines.concat());
         for secret in [SECRET.as_bytes(), b"confidential", text.as_bytes(), ticket.root().as_bytes()] {
-            let hex: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
+            let hex = data_encoding::HEXLOWER.encode(secret);
             for form in [String::from_utf8_lossy(secret).into_owned(), hex, format!("{secret:?}")] {
                 assert!(!log.contains(&form), "{form}");
             }

@@ -1,5 +1,6 @@
 //! Ids, which are texts of 64 hexadecimal digits, and keys.
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use dtt_core::{EndpointId, parse};
 use napi::bindgen_prelude::Uint8ArraySlice;
 use napi_derive::napi;
@@ -32,9 +33,7 @@ pub(crate) fn node(argument: &str, id: &str) -> Result<EndpointId> {
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(DIGITS[usize::from(digit)])).collect()
+    HEXLOWER.encode(bytes)
 }
 
 /// The bytes of a text of hexadecimal digits.
@@ -43,12 +42,6 @@ pub(crate) fn of_hex(argument: &str, text: &str) -> Result<[u8; 32]> {
         let given = text.chars().count();
         Fault::argument(argument, format_args!("{given} characters are given, 64 hexadecimal digits are needed"))
     };
-    if text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Err(problem());
-    }
-    let mut bytes = [0; 32];
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[2 * at..2 * at + 2], 16).map_err(|_| problem())?;
-    }
-    Ok(bytes)
+    let bytes = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).map_err(|_| problem())?;
+    bytes.try_into().map_err(|_| problem())
 }

@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use dtt_core::{EndpointId, parse};
 use pyo3::{
     basic::CompareOp,
@@ -204,11 +205,7 @@ impl NodeId {
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    HEXLOWER.encode(bytes)
 }
 
 /// An id's bytes, from bytes or digits.
@@ -227,10 +224,8 @@ fn of_hex(argument: &str, text: &str) -> Result<Vec<u8>, Fault> {
             format_args!("{} characters are given, 64 hexadecimal digits are needed", text.chars().count()),
         )
     };
-    if text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Err(problem());
-    }
-    (0..64).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).map_err(|_| problem())).collect()
+    let bytes = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok();
+    bytes.filter(|bytes| bytes.len() == 32).ok_or_else(problem)
 }
 
 pub(crate) fn hash(bytes: &[u8]) -> u64 {

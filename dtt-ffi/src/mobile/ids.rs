@@ -2,6 +2,7 @@
 
 use std::{fmt, net::SocketAddr};
 
+use data_encoding::HEXLOWER;
 use dtt_core::{EndpointAddr, EndpointId, parse, wire};
 use dtt_embed::id_from_hex;
 
@@ -183,8 +184,7 @@ pub(super) fn array<const N: usize>(bytes: &[u8], argument: &str) -> Outcome<[u8
 }
 
 fn hex(bytes: &[u8; 32]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| DIGITS[usize::from(digit)] as char).collect()
+    HEXLOWER.encode(bytes)
 }
 
 #[cfg(test)]
