@@ -63,7 +63,7 @@ type Missed struct {
 	// First is the number of the first one.
 	First uint64
 	Count uint64
-	// Session is the author's session, as in [MessageID]. It is 0 if an older version has noted the gap in the log.
+	// Session is the author's session, as in [MessageID]. It is 0 if a log of format 1 has noted the loss.
 	Session uint64
 }
 

@@ -35,7 +35,7 @@ func WithProxy(value string) NodeOption { return setting{"proxy", value}.ofNode(
 
 // WithDir sets the option `dir`. The node's folder, created if missing. It has the node's key and its `state_dir`,
 // unless the program gives those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option
-// turns no log on. By default, the node has no folder. Since 0.1.12.
+// turns no log on. By default, the node has no folder.
 func WithDir(value string) NodeOption { return setting{"dir", value}.ofNode() }
 
 // AddressLookups: how a node looks up peer addresses that are not in DHT records.
@@ -102,7 +102,7 @@ func WithNeighbors(value int) NodeOption { return setting{"neighbors", strconv.I
 
 // WithPinPaths sets the option `pin_paths`. Whether a settled direct connection stays on its path until either end gets
 // a new address. Otherwise hole punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends
-// need the option. Default: true. Since 0.1.11.
+// need the option. Default: true.
 func WithPinPaths(value bool) NodeOption {
 	return setting{"pin_paths", strconv.FormatBool(value)}.ofNode()
 }
@@ -376,7 +376,7 @@ func WithMessageOverlapMergeMaxJoinPeers(value int) TopicOption {
 
 // WithDeliveryKeepers sets the option `delivery.keepers`. The ids of up to 8 keepers on which the program depends.
 // `HistoryEnd`, `sync` and `values` then wait until one of these keepers has answered, and `sync` until one has stored
-// this node's messages and values. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+// this node's messages and values. Give such a keeper a lasting key. Default: none.
 func WithDeliveryKeepers(values ...NodeID) TopicOption {
 	return setting{"delivery.keepers", list(values)}.ofTopic()
 }
@@ -472,7 +472,7 @@ func WithLogPath(value string) TopicOption { return setting{"log.path", value}.o
 // WithLogReader sets the option `log.reader`. The name of a reader whose position the log saves: 1 to 64 ASCII letters,
 // digits, `-`, `_` and `.`. Subscribers then read the log after the cursor of that reader's last `commit`, including
 // this node's own messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1
-// to 64. Since 0.1.12.
+// to 64.
 func WithLogReader(value string) TopicOption { return setting{"log.reader", value}.ofTopic() }
 
 // WithLogKeep sets the option `log.keep`. The retention time, counted from when a message was stored. Downtime counts
@@ -495,7 +495,7 @@ func WithLogLockWait(value time.Duration) TopicOption {
 
 // WithLogOutbox sets the option `log.outbox`. Whether a leaf's log takes no messages of others until the program reads
 // messages. A sensor then stores its own readings without downloading the topic's history. It needs
-// `delivery.publish_only`, and has no effect without a log. Default: false. Since 0.1.8.
+// `delivery.publish_only`, and has no effect without a log. Default: false.
 func WithLogOutbox(value bool) TopicOption {
 	return setting{"log.outbox", strconv.FormatBool(value)}.ofTopic()
 }
@@ -520,7 +520,7 @@ func WithTimeoutsBroadcastNeighborsTimeout(value time.Duration) TopicOption {
 
 // WithValuesKeys sets the option `values.keys`. Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the
 // values that match one, and the keys that it writes. A filter in this list has no comma, and no space at either end. It
-// needs `delivery.publish_only`. Default: none. Since 0.1.8.
+// needs `delivery.publish_only`. Default: none.
 func WithValuesKeys(values ...string) TopicOption {
 	return setting{"values.keys", list(values)}.ofTopic()
 }

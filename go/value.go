@@ -85,7 +85,6 @@ func WithStores(stores uint) WriteOption {
 //   - [ErrTooLarge]: the content exceeds 64 KiB.
 //   - [ErrTimeout]: the context's deadline has passed. IsWritten of the [Error] says whether the write has happened.
 //   - [ErrRefused]: the table would exceed [WithValuesSize], or the topic is managed and this node may not write.
-//   - [ErrUnsupported]: the first write without a log reaches only members of releases without values.
 //   - [ErrSystem]: the log cannot be written, as on a full disk.
 //   - [ErrClosed]: the topic is closed.
 func (t *Topic) Set(ctx context.Context, key string, content []byte, options ...WriteOption) error {

@@ -125,7 +125,7 @@ enum dtt_status_t
     DTT_REFUSED = 10,
     // The node that was asked is no member of the topic anymore, or cannot be reached.
     DTT_NOT_A_MEMBER = 11,
-    // The program of the member that was asked takes no requests, or its version of the library knows none.
+    // The program of the member that was asked takes no requests, or is closing the topic.
     DTT_UNSUPPORTED = 12,
     // The member that was asked answers too many requests already.
     DTT_MEMBER_BUSY = 13,
@@ -1058,7 +1058,7 @@ const uint8_t *dtt_event_author(const dtt_event_t *event);
 uint64_t dtt_event_number(const dtt_event_t *event);
 
 // The session in which the author sent the message of a DTT_EVENT_RECEIVED, or the missing messages of a
-// DTT_EVENT_MISSED (0 if an older version has noted them in the log). Author, session and number together
+// DTT_EVENT_MISSED (0 if a log of format 1 has noted the loss). Author, session and number together
 // identify the message everywhere and forever. So a program can recognize messages that it has already. A session
 // begins when an author joins the topic, and a later session has a larger number. 0 for other events, and if
 // dtt_event_author is NULL. Any thread.
@@ -1327,9 +1327,8 @@ dtt_status_t dtt_topic_confirm(dtt_topic_t *topic,
                                dtt_error_t **error);
 
 // Lists the members that have a message, or whose programs were told of it, as far as they answer within some seconds. The message is
-// named by its author (DTT_ID_LEN bytes), session and number. Members with an older version of the library are left out. Free the list
-// with dtt_members_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version
-// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+// named by its author (DTT_ID_LEN bytes), session and number. Free the list with dtt_members_free. Any thread. DTT_OK,
+// DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_holders(dtt_topic_t *topic,
                                const uint8_t *author,
                                size_t author_len,
@@ -1433,7 +1432,6 @@ dtt_status_t dtt_topic_cursor_before(const dtt_topic_t *topic,
 // - DTT_TOO_LARGE: the content exceeds 64 KiB.
 // - DTT_TIMEOUT: `timeout_ms` has passed. dtt_error_is_written says whether the write has happened.
 // - DTT_REFUSED: the table would exceed `values.size`, or the topic is managed and this node may not write.
-// - DTT_UNSUPPORTED: the first write without a log reaches only members of releases without values.
 // - DTT_SYSTEM: the log cannot be written, as on a full disk.
 // - DTT_CLOSED: the topic is closed.
 // - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
@@ -1463,8 +1461,8 @@ dtt_status_t dtt_topic_get(const dtt_topic_t *topic,
 // Catches up with the neighbors and the responding keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
 // level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
 //
-// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),
-// DTT_REFUSED (they have more values than this node has room for), and the statuses of dtt_topic_get.
+// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_REFUSED (those members have more values than this node has
+// room for), and the statuses of dtt_topic_get.
 dtt_status_t dtt_topic_values(dtt_topic_t *topic,
                               const char *filter,
                               uint64_t timeout_ms,
@@ -1592,7 +1590,7 @@ void dtt_members_free(dtt_members_t *members);
 const uint8_t *dtt_member_id(const dtt_member_t *member);
 
 // The member's name for people, in UTF-8. It is never NULL, and valid as long as the member. Several members may have the same. It is
-// an empty text if the member has set none, or if its version of the library does not tell. Any thread.
+// an empty text if the member has set none. Any thread.
 const char *dtt_member_nick(const dtt_member_t *member);
 
 // What the member says of itself: dtt_topic_set_status. It is valid as long as the member. `length` may be NULL. An empty status has
@@ -1600,7 +1598,7 @@ const char *dtt_member_nick(const dtt_member_t *member);
 const uint8_t *dtt_member_status(const dtt_member_t *member,
                                  size_t *length);
 
-// When the member joined, by its own clock: unix time in milliseconds. 0 if its version of the library does not tell. Any thread.
+// When the member joined, by its own clock: unix time in milliseconds. 0 if the member has not told it yet. Any thread.
 uint64_t dtt_member_since_ms(const dtt_member_t *member);
 
 // Sends a request to one member, and waits for its response. Nobody else can read either. `member` is its id, of
@@ -2118,6 +2116,3 @@ dtt_status_t dtt_debug_panic(dtt_error_t **error);
 #endif  // __cplusplus
 
 #endif  /* DTT_H */
-
-/* Names of earlier versions. */
-#include "dtt_old.h"

@@ -420,12 +420,6 @@ struct access_list {
     bool has_conflict = false;
     // The names that admins have given to keys, removed ones included. Several keys may have the same name.
     std::map<id, std::string> names{};
-
-    // Old: a structured binding has these four parts.
-    template <std::size_t I>
-    auto &get() { return std::get<I>(std::tie(version, members, removed, has_conflict)); }
-    template <std::size_t I>
-    const auto &get() const { return std::get<I>(std::tie(version, members, removed, has_conflict)); }
 };
 
 // An invitation that can still be used: see dtt_topic_invitations.
@@ -461,16 +455,6 @@ struct removal {
     }
 };
 
-// A number of events that may be unknown. Old: it was a plain number, and can still be written to a stream.
-class event_count : public std::optional<std::uint64_t> {
-public:
-    using optional::optional;
-    template <class S>
-    friend auto operator<<(S &stream, event_count count) -> decltype(stream << std::uint64_t{}) {
-        return stream << count.value_or(DTT_MISSED_UNKNOWN);
-    }
-};
-
 // A member of a topic.
 struct member {
     dtt::id id{};
@@ -478,7 +462,7 @@ struct member {
     std::string nick;
     // What its program says of it.
     std::vector<std::uint8_t> status;
-    // When it joined, by its own clock. Nothing if its version of the library does not tell.
+    // When it joined, by its own clock. Nothing if the member has not told it yet.
     std::optional<std::chrono::system_clock::time_point> since;
 
     explicit member(const dtt_member_t *of) : nick(dtt_member_nick(of)) {
@@ -526,7 +510,7 @@ public:
     std::uint64_t cursor() const noexcept { return dtt_event_cursor(event_); }
     // For DTT_EVENT_LAGGED, the exact number of missing events, or nothing if nobody knows it. For DTT_EVENT_MISSED,
     // the number of missing messages. 0 for other events.
-    event_count missed() const noexcept {
+    std::optional<std::uint64_t> missed() const noexcept {
         const std::uint64_t missed = dtt_event_missed(event_);
         if (missed == DTT_MISSED_UNKNOWN) return std::nullopt;
         return missed;
@@ -573,7 +557,7 @@ public:
     bool is_replayed() const noexcept { return view().is_replayed(); }
     bool is_late() const noexcept { return view().is_late(); }
     std::uint64_t cursor() const noexcept { return view().cursor(); }
-    event_count missed() const noexcept { return view().missed(); }
+    std::optional<std::uint64_t> missed() const noexcept { return view().missed(); }
     std::optional<dtt::member> member() const { return view().member(); }
     dtt_state_t state() const noexcept { return view().state(); }
     bool is_direct() const noexcept { return view().is_direct(); }
@@ -619,14 +603,6 @@ public:
     void validate() const { detail::call(dtt_config_validate, handle_.get()); }
     dtt_config_t *get() const noexcept { return handle_.get(); }
 
-    // Old: a setter of dtt_old.h, and the options of topics among those of a node.
-    template <class F, class... A, class = std::enable_if_t<std::is_function_v<std::remove_pointer_t<F>>>>
-    config &set(F setter, A... values) {
-        detail::call(setter, handle_.get(), values...);
-        return *this;
-    }
-    config &topics(const config &topics) { return set(dtt_node_config_set_topics, topics.get()); }
-
     // Made from the table of options by `make options`: begin
     // Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none
     // (`disabled`), or a list of URLs.
@@ -646,7 +622,7 @@ public:
     config &proxy(const std::string &value) { return set("proxy", value); }
     // The node's folder, created if missing. It has the node's key and its `state_dir`, unless the program gives
     // those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
-    // By default, the node has no folder. Since 0.1.12.
+    // By default, the node has no folder.
     config &dir(const std::string &value) { return set("dir", value); }
     // How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
     // all (`disabled`). These services also publish this node's addresses. One of default, disabled.
@@ -679,7 +655,7 @@ public:
     config &neighbors(std::uint32_t value) { return set("neighbors", std::to_string(value)); }
     // Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
     // punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-    // Default: true. Since 0.1.11.
+    // Default: true.
     config &pin_paths(bool value) { return set("pin_paths", value ? "true" : "false"); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }
@@ -781,7 +757,7 @@ public:
     config &message_overlap_merge_max_join_peers(std::uint32_t value) { return set("message_overlap_merge.max_join_peers", std::to_string(value)); }
     // The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
     // of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
-    // keeper a lasting key. Default: none. Since 0.1.7.
+    // keeper a lasting key. Default: none.
     config &delivery_keepers(const std::vector<std::string> &value) { return set("delivery.keepers", detail::list("delivery.keepers", value)); }
     // Whether each session's messages are delivered in the order of publication. If not, they are delivered on
     // arrival. Default: true.
@@ -824,7 +800,6 @@ public:
     // The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
     // Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
     // messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
-    // Since 0.1.12.
     config &log_reader(const std::string &value) { return set("log.reader", value); }
     // The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     // member. Default: 90d. Limits: 1s to 36500d.
@@ -837,7 +812,7 @@ public:
     config &log_lock_wait(duration value) { return set("log.lock_wait", detail::time(value)); }
     // Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
     // own readings without downloading the topic's history. It needs `delivery.publish_only`, and has no effect
-    // without a log. Default: false. Since 0.1.8.
+    // without a log. Default: false.
     config &log_outbox(bool value) { return set("log.outbox", value ? "true" : "false"); }
     // The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_join_peer_timeout(duration value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
@@ -847,7 +822,7 @@ public:
     config &timeouts_broadcast_neighbors_timeout(duration value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
     // Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
     // that it writes. A filter in this list has no comma, and no space at either end. It needs
-    // `delivery.publish_only`. Default: none. Since 0.1.8.
+    // `delivery.publish_only`. Default: none.
     config &values_keys(const std::vector<std::string> &value) { return set("values.keys", detail::list("values.keys", value)); }
     // The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
     // also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
@@ -859,9 +834,6 @@ public:
 private:
     detail::handle<dtt_config_t, dtt_config_free> handle_;
 };
-
-// Old: a node's options were a type of their own.
-using node_config = config;
 
 // An embedded DHT on loopback, for tests and demos without a network.
 class testnet {
@@ -876,7 +848,6 @@ public:
     dtt::config config() const {
         return dtt::config(detail::make<dtt_config_t>(dtt_testnet_config, handle_.get()));
     }
-    dtt::config node_config() const { return config(); } // old
 
 private:
     detail::handle<dtt_testnet_t, dtt_testnet_free> handle_;
@@ -1189,12 +1160,6 @@ struct value {
         const std::uint8_t *data = dtt_value_data(of, &size);
         if (!dtt_value_is_deleted(of)) content.emplace(data, data + size);
     }
-
-    // Old: a structured binding has these four parts.
-    template <std::size_t I>
-    auto &get() { return std::get<I>(std::tie(key, content, author, sent_at)); }
-    template <std::size_t I>
-    const auto &get() const { return std::get<I>(std::tie(key, content, author, sent_at)); }
 };
 
 // The present values that match a filter, and then their changes: see dtt_topic_watch.
@@ -1443,7 +1408,6 @@ public:
     // - DTT_TOO_LARGE: the content exceeds 64 KiB.
     // - DTT_TIMEOUT: `limit` has passed. error::is_written says whether the write has happened.
     // - DTT_REFUSED: the table would exceed `values.size`, or the topic is managed and this node may not write.
-    // - DTT_UNSUPPORTED: the first write without a log reaches only members of releases without values.
     // - DTT_SYSTEM: the log cannot be written, as on a full disk.
     // - DTT_CLOSED: the topic is closed.
     void set(const std::string &key, bytes_view data, std::optional<std::size_t> stores = std::nullopt,
@@ -1789,18 +1753,6 @@ inline void set_log(dtt_log_level_t level, log_function function) {
 }
 
 } // namespace dtt
-
-// Old: programs bind these structs to four names, whatever members they get later.
-namespace std {
-template <>
-struct tuple_size<dtt::access_list> : integral_constant<size_t, 4> {};
-template <size_t I>
-struct tuple_element<I, dtt::access_list> : remove_reference<decltype(declval<dtt::access_list &>().get<I>())> {};
-template <>
-struct tuple_size<dtt::value> : integral_constant<size_t, 4> {};
-template <size_t I>
-struct tuple_element<I, dtt::value> : remove_reference<decltype(declval<dtt::value &>().get<I>())> {};
-} // namespace std
 
 #pragma pop_macro("forever")
 #pragma pop_macro("max")

@@ -6,7 +6,7 @@ export interface Member {
   nick: string;
   /** What its program says of it. */
   status: Buffer;
-  /** When it joined, by its own clock. `undefined` if its version of dtt does not tell. */
+  /** When it joined, by its own clock. `undefined` if the member has not told it yet. */
   since?: Date;
 }
 
@@ -53,7 +53,7 @@ export type Event =
   | { type: 'neighborDown'; peer: string }
   /**
    * Messages of an author's session are missing here, from the number `first` on: this node lacked them, and no other member had them.
-   * `session` is 0 if an older version has noted them in the log.
+   * `session` is 0 if a log of format 1 has noted the loss.
    */
   | { type: 'missed'; author: string; session?: number; first: number; count: number }
   /**

@@ -453,7 +453,6 @@ export class Topic implements AsyncIterable<Event> {
    * - `DTT_TOO_LARGE`: the content exceeds 64 KiB.
    * - `DTT_TIMEOUT`: `timeout` has passed. The error's `written` says whether the write has happened.
    * - `DTT_REFUSED`: the table would exceed `values.size`, or the topic is managed and this node may not write.
-   * - `DTT_UNSUPPORTED`: the first write without a log reaches only members of releases without values.
    * - `DTT_SYSTEM`: the log cannot be written, as on a full disk.
    * - `DTT_CLOSED`: the topic is closed.
    */

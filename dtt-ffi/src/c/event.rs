@@ -194,7 +194,7 @@ pub unsafe extern "C" fn dtt_event_number(event: *const dtt_event_t) -> u64 {
 }
 
 /// The session in which the author sent the message of a DTT_EVENT_RECEIVED, or the missing messages of a
-/// DTT_EVENT_MISSED (0 if an older version has noted them in the log). Author, session and number together
+/// DTT_EVENT_MISSED (0 if a log of format 1 has noted the loss). Author, session and number together
 /// identify the message everywhere and forever. So a program can recognize messages that it has already. A session
 /// begins when an author joins the topic, and a later session has a larger number. 0 for other events, and if
 /// dtt_event_author is NULL. Any thread.

@@ -37,7 +37,7 @@ pub unsafe extern "C" fn dtt_member_id(member: *const dtt_member_t) -> *const u8
 }
 
 /// The member's name for people, in UTF-8. It is never NULL, and valid as long as the member. Several members may have the same. It is
-/// an empty text if the member has set none, or if its version of the library does not tell. Any thread.
+/// an empty text if the member has set none. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_member_nick(member: *const dtt_member_t) -> *const c_char {
     peek(c"".as_ptr(), || Ok(handle::borrow(member, "member")?.nick.as_ptr()))
@@ -50,7 +50,7 @@ pub unsafe extern "C" fn dtt_member_status(member: *const dtt_member_t, length: 
     view(length, || Ok(&handle::borrow(member, "member")?.member.status))
 }
 
-/// When the member joined, by its own clock: unix time in milliseconds. 0 if its version of the library does not tell. Any thread.
+/// When the member joined, by its own clock: unix time in milliseconds. 0 if the member has not told it yet. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_member_since_ms(member: *const dtt_member_t) -> u64 {
     peek(0, || {

@@ -60,8 +60,6 @@ mod callback;
 mod entry;
 mod fault;
 mod handle;
-/// cbindgen:ignore
-mod old;
 mod stat_places;
 mod stats;
 
@@ -84,7 +82,6 @@ pub use member::*;
 pub use members::*;
 pub use names::*;
 pub use node::*;
-pub use old::*;
 pub use persistence::*;
 pub use removal::*;
 pub use requests::*;

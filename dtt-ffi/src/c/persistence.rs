@@ -90,9 +90,8 @@ pub unsafe extern "C" fn dtt_topic_confirm(
 }
 
 /// Lists the members that have a message, or whose programs were told of it, as far as they answer within some seconds. The message is
-/// named by its author (DTT_ID_LEN bytes), session and number. Members with an older version of the library are left out. Free the list
-/// with dtt_members_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version
-/// 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+/// named by its author (DTT_ID_LEN bytes), session and number. Free the list with dtt_members_free. Any thread. DTT_OK,
+/// DTT_CLOSED, DTT_INVALID_ARGUMENT (the author is no id, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_holders(
     topic: *mut dtt_topic_t,

@@ -33,7 +33,7 @@ pub enum dtt_status_t {
     DTT_REFUSED = 10,
     /// The node that was asked is no member of the topic anymore, or cannot be reached.
     DTT_NOT_A_MEMBER = 11,
-    /// The program of the member that was asked takes no requests, or its version of the library knows none.
+    /// The program of the member that was asked takes no requests, or is closing the topic.
     DTT_UNSUPPORTED = 12,
     /// The member that was asked answers too many requests already.
     DTT_MEMBER_BUSY = 13,

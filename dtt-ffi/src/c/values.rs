@@ -82,7 +82,6 @@ impl Opaque for dtt_watch_t {
 /// - DTT_TOO_LARGE: the content exceeds 64 KiB.
 /// - DTT_TIMEOUT: `timeout_ms` has passed. dtt_error_is_written says whether the write has happened.
 /// - DTT_REFUSED: the table would exceed `values.size`, or the topic is managed and this node may not write.
-/// - DTT_UNSUPPORTED: the first write without a log reaches only members of releases without values.
 /// - DTT_SYSTEM: the log cannot be written, as on a full disk.
 /// - DTT_CLOSED: the topic is closed.
 /// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
@@ -162,8 +161,8 @@ pub unsafe extern "C" fn dtt_topic_get(
 /// Catches up with the neighbors and the responding keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
 /// level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
 ///
-/// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),
-/// DTT_REFUSED (they have more values than this node has room for), and the statuses of dtt_topic_get.
+/// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_REFUSED (those members have more values than this node has
+/// room for), and the statuses of dtt_topic_get.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_values(
     topic: *mut dtt_topic_t,

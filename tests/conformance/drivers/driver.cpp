@@ -99,8 +99,8 @@ void tell(const std::string &id, const dtt::event &event) {
             unix_ms(*event.sent_at()), hex(event.peer()), flag(event.is_signed()), flag(event.is_replayed()), flag(event.is_late()),
             flag(event.is_direct()), flag(event.is_neighbors_only()));
     }
-    if (event.kind() == DTT_EVENT_LAGGED) say(id, "item lagged", event.missed());
-    if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", event.missed(), hex(*event.author()), event.number(), event.session());
+    if (event.kind() == DTT_EVENT_LAGGED) say(id, "item lagged", event.missed().value_or(0));
+    if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", *event.missed(), hex(*event.author()), event.number(), event.session());
 }
 
 void tell_state(const std::string &id, const dtt::event &event) {
@@ -116,8 +116,8 @@ void tell(const std::string &id, const char *kind, const dtt::member &member) {
 }
 
 void tell(const std::string &id, const dtt::value &value) {
-    const auto &[key, content, author, sent_at] = value;
-    say(id, "item", hex(key), content ? hex(*content) : "deleted", hex(author), unix_ms(sent_at), flag(value.replayed));
+    const std::string content = value.content ? hex(*value.content) : "deleted";
+    say(id, "item", hex(value.key), content, hex(value.author), unix_ms(value.sent_at), flag(value.replayed));
 }
 
 std::string report(const dtt::removal &removal) {
@@ -243,11 +243,11 @@ private:
         if (verb == "managed") return dtt::ticket::managed(key(0)).text();
         if (verb == "invite") return topics_[name].invite(role(), std::chrono::milliseconds(std::stoll(words[2]))).text();
         if (verb == "access") {
-            const auto [version, members, removed_keys, has_conflict] =
+            const dtt::access_list list =
                 words[1].empty() ? topics_[name].access() : topics_[name].access_after(std::stoull(words[1]));
-            std::string text = std::to_string(version) + "," + hex(members[0].first) + "," + flag(has_conflict);
-            for (const auto &entry : members) text += "," + hex(entry.first) + "=" + std::to_string(static_cast<int>(entry.second));
-            for (const auto &removed : removed_keys) text += "," + hex(removed);
+            std::string text = std::to_string(list.version) + "," + hex(list.members[0].first) + "," + flag(list.has_conflict);
+            for (const auto &entry : list.members) text += "," + hex(entry.first) + "=" + std::to_string(static_cast<int>(entry.second));
+            for (const auto &removed : list.removed) text += "," + hex(removed);
             return text;
         }
         if (verb == "ticket") return topics_[name].ticket(true).text();
