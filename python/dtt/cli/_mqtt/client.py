@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from paho.mqtt import client as paho
-from paho.mqtt.enums import MQTTErrorCode
-
 from dtt.cli._mqtt import packets
+from dtt.cli._mqtt.library import MQTTErrorCode, paho
 
 _READ_SIZE = 64 << 10
 

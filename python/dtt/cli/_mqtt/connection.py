@@ -10,21 +10,19 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from dtt.cli._mqtt import names, packets
+from dtt.cli._mqtt.client import Client
+from dtt.cli._mqtt.library import (
+    CallbackAPIVersion,
+    MQTTErrorCode,
+    PacketTypes,
+    ReasonCode,
+    SubscribeOptions,
+    paho,
+    paho_properties,
+)
 from dtt.cli._mqtt.message import MARK, Message
 from dtt.cli._mqtt.settings import Settings
 from dtt.cli._shared._exit import REFUSED, Failed
-
-try:
-    from paho.mqtt import client as paho
-    from paho.mqtt import properties as paho_properties
-    from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
-    from paho.mqtt.packettypes import PacketTypes
-    from paho.mqtt.reasoncodes import ReasonCode
-    from paho.mqtt.subscribeoptions import SubscribeOptions
-
-    from dtt.cli._mqtt.client import Client
-except ImportError:
-    raise Failed(1, "dtt mqtt needs paho-mqtt 2: in dtt's clone, run pip install './python[mqtt]'") from None
 
 #: How many messages may be unacknowledged in each direction. A kill repeats about that many.
 WINDOW = 20

@@ -10,6 +10,7 @@ from collections.abc import Callable, Generator, Sequence
 import dtt
 from dtt.cli._mqtt import names, packets
 from dtt.cli._mqtt.connection import SESSION_EXPIRY, WINDOW, Connection, Disconnected, OnPacket
+from dtt.cli._mqtt.library import topic_matches_sub
 from dtt.cli._mqtt.message import availability
 from dtt.cli._mqtt.mirror import Mirror
 from dtt.cli._mqtt.site import Site
@@ -128,7 +129,7 @@ def _fetch_filter(site: Site, observer: Connection, mirror: Mirror, filter: str,
     expected_copies = mirror.link_copies
     if expected_copies:
         filters.append(names.LINK)
-        expected_copies += sum(names.matches(each, names.LINK) for each in filters)
+        expected_copies += sum(topic_matches_sub(each, names.LINK) for each in filters)
 
     observer.observe(filters)
     last_request = observer.start_round_trip()

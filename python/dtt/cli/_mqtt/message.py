@@ -109,7 +109,7 @@ def check_properties(header: dict[str, Any]) -> dict[str, Any]:
     if pairs := _pairs(header.get("user_properties", [])):
         found["user_properties"] = pairs
 
-    # A bridge of 0.1.9 cannot read such properties back, and so would not find the mark among them.
+    # A bridge of 0.1.12 cannot read such properties back, and so would not find the mark among them.
     if found and "\ufeff" in json.dumps(found, ensure_ascii=False):
         raise ValueError("a property has the character U+FEFF")
     return found

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from dtt.cli._mqtt.library import topic_matches_sub
+
 #: The most bytes of a string or of binary data in a packet.
 MAX_BYTES = 65_535
 
@@ -53,19 +55,6 @@ def check_filter(text: str) -> None:
             raise ValueError("+ and # must fill a whole level, as in cabin/#")
 
 
-def matches(filter: str, name: str) -> bool:
-    if name.startswith("$") and filter.startswith(("+", "#")):
-        return False
-
-    wanted = filter.split("/")
-    levels = name.split("/")
-    if wanted[-1] == "#":
-        wanted.pop()
-        del levels[len(wanted) :]
-
-    return len(wanted) == len(levels) and all(want in ("+", level) for want, level in zip(wanted, levels, strict=True))
-
-
 def of_site(nick: str, short_id: str) -> str:
     """The name that has a site's state."""
     try:
@@ -79,7 +68,7 @@ def is_reserved(name: str) -> bool:
 
 
 def is_selected(filters: Iterable[str], name: str) -> bool:
-    return not is_reserved(name) and any(matches(filter, name) for filter in filters)
+    return not is_reserved(name) and any(topic_matches_sub(filter, name) for filter in filters)
 
 
 def shown(name: str) -> str:

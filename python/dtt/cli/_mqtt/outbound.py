@@ -11,6 +11,7 @@ from typing import NamedTuple
 import dtt
 from dtt.cli._mqtt import names, packets
 from dtt.cli._mqtt.connection import WINDOW, Connection
+from dtt.cli._mqtt.library import topic_matches_sub
 from dtt.cli._mqtt.message import UNTRACKED, Message, encode
 from dtt.cli._mqtt.site import Site
 from dtt.cli._mqtt.table import fits_key
@@ -116,7 +117,8 @@ class Outbound:
 
         # A broker may send a copy for each matching subscription. That of the oldest one counts, since a newer
         # subscription may not have existed when the message was queued.
-        oldest = min(id for filter, id in self._site.state.subscriptions.items() if names.matches(filter, name))
+        subscriptions = self._site.state.subscriptions
+        oldest = min(id for filter, id in subscriptions.items() if topic_matches_sub(filter, name))
         return min(publication.subscriptions, default=oldest) <= oldest
 
     def _wait_for_access(self) -> None:
