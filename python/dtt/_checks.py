@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any, ClassVar, cast
 from dtt import _dtt
 from dtt._dtt import SecretKey
 from dtt._errors import InvalidArgumentError
-from dtt._old import NodeNames
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -150,7 +149,7 @@ class TopicBase(Options):
         _dtt.show_topic_config(self)
 
 
-class NodeBase(NodeNames, Options):
+class NodeBase(Options):
     """The methods of a node's options. Their ``repr`` shows no secret."""
 
     _others: ClassVar[tuple[str, ...]] = ("secret_key", "topics")

@@ -6,14 +6,12 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
-from dtt import _old
 from dtt._checks import keywords
 from dtt._options import NodeConfig
 
 
 def node_config(config: NodeConfig | None, options: Mapping[str, Any]) -> NodeConfig:
     """A node's options: those of ``config``, with the others changed."""
-    options = _old.renamed(options)
     keywords("Node", options, (one.name for one in dataclasses.fields(NodeConfig)))
     if config is None:
         return NodeConfig(**options)

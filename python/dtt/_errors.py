@@ -37,9 +37,9 @@ class BindError(DttError, OSError):
     """A socket could not be opened, or the engine could not start."""
 
 
-class StorageError(BindError):
+class StorageError(DttError, OSError):
     """A topic's log, its backup or its access list cannot be written, as on a full disk. ``errno`` is the system's
-    reason, if it gave one. This derives from :class:`BindError` for programs that catch a full disk by that class."""
+    reason, if it gave one."""
 
 
 class JoinStorageError(StorageError, InvalidArgumentError):
@@ -80,7 +80,7 @@ class NotAMemberError(DttError):
 
 
 class UnsupportedError(DttError):
-    """The program of the member that was asked takes no requests, or its version of dtt knows none."""
+    """The program of the member that was asked takes no requests, or is closing the topic."""
 
 
 class BusyError(DttError):

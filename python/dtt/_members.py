@@ -19,7 +19,7 @@ class Member:
     status: bytes = b""
     """What its program says of it."""
     since: datetime | None = None
-    """When it joined, by its own clock: an aware ``datetime`` in UTC. None if its version of dtt does not tell."""
+    """When it joined, by its own clock: an aware ``datetime`` in UTC. None if the member has not told it yet."""
 
 
 @dataclass(frozen=True)

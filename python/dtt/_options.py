@@ -9,7 +9,6 @@ from typing import Literal, TypedDict
 
 from dtt._checks import Duration, NodeBase, Options, TopicBase
 from dtt._dtt import SecretKey
-from dtt._old import with_old_names
 
 #: Which relay servers are used: iroh's public ones, none, or a list of URLs.
 Relays = Literal["default", "disabled"] | Sequence[str]
@@ -29,7 +28,7 @@ AddressHints = Literal["auto", "all", "relay_only", "off"]
 SlowMembers = Literal["wait", "skip"]
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class DhtConfig(Options, prefix="dht."):
     """The DHT client: bootstrap nodes, socket, timeouts and retries."""
 
@@ -60,7 +59,7 @@ class DhtConfig(Options, prefix="dht."):
     another one."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class BootstrapConfig(Options, prefix="bootstrap."):
     """How a joining node finds its first neighbor."""
 
@@ -90,7 +89,7 @@ class BootstrapConfig(Options, prefix="bootstrap."):
     """Whether the first lookup starts one minute further back. Protocol version 2 ignores it."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class PublisherConfig(Options, prefix="publisher."):
     """How often a joined topic publishes its record."""
 
@@ -103,7 +102,7 @@ class PublisherConfig(Options, prefix="publisher."):
     """The maximum jitter added to a ``base_interval`` above 60 s."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class BubbleMergeConfig(Options, prefix="bubble_merge."):
     """How a topic with few neighbors finds more, since a small group may be partitioned from the rest."""
 
@@ -119,7 +118,7 @@ class BubbleMergeConfig(Options, prefix="bubble_merge."):
     """How many peers are joined at once. Limits: 1 to 4294967295."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class MessageOverlapMergeConfig(Options, prefix="message_overlap_merge."):
     """Partition detection: a DHT record that lists only unknown messages comes from another partition."""
 
@@ -133,7 +132,7 @@ class MessageOverlapMergeConfig(Options, prefix="message_overlap_merge."):
     """How many peers are joined at once. Limits: 1 to 4294967295."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class DeliveryConfig(Options, prefix="delivery."):
     """Message ordering, retransmission and history. Protocol version 1 has none of these."""
 
@@ -173,10 +172,10 @@ class DeliveryConfig(Options, prefix="delivery."):
     keepers: Sequence[str] = ()
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
     until one of these keepers has answered, and ``sync`` until one has stored this node's messages and values.
-    Give such a keeper a lasting key. Since 0.1.7."""
+    Give such a keeper a lasting key."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class LogConfig(Options, prefix="log."):
     """The log, which stores a topic's messages on disk. Protocol version 1 has none."""
 
@@ -196,15 +195,14 @@ class LogConfig(Options, prefix="log."):
     outbox: bool = False
     """Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
     own readings without downloading the topic's history. It needs ``delivery.publish_only``, and has no effect
-    without a log. Since 0.1.8."""
+    without a log."""
     reader: str | None = None
     """The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, ``-``, ``_`` and ``.``.
     Subscribers then read the log after the cursor of that reader's last ``commit``, including this node's own
-    messages. It needs a log. By default, there is no reader, so the word ``default`` is no name. Limits: 1 to 64.
-    Since 0.1.12."""
+    messages. It needs a log. By default, there is no reader, so the word ``default`` is no name. Limits: 1 to 64."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class TimeoutConfig(Options, prefix="timeouts."):
     """Timeouts of a topic's calls."""
 
@@ -216,7 +214,7 @@ class TimeoutConfig(Options, prefix="timeouts."):
     """The timeout of a broadcast to the neighbors. Limits: 1ms to 365d."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class ValuesConfig(Options, prefix="values."):
     """Retained values. Protocol version 1 has none."""
 
@@ -227,10 +225,10 @@ class ValuesConfig(Options, prefix="values."):
     keys: Sequence[str] = ()
     """Up to 16 filters, such as ``settings/pump-7``. A leaf then gets only the values that match one, and the keys
     that it writes. A filter in this list has no comma, and no space at either end. It needs
-    ``delivery.publish_only``. Since 0.1.8."""
+    ``delivery.publish_only``."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class MergeConfig(Options):
     """Both ways in which a split swarm finds itself again; None switches one off."""
 
@@ -242,7 +240,7 @@ class MergeConfig(Options):
     it off."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class TopicConfig(TopicBase):
     """All options of a topic."""
 
@@ -272,14 +270,13 @@ class TopicConfig(TopicBase):
     """The log, which stores a topic's messages on disk. Protocol version 1 has none."""
     timeouts: TimeoutConfig = TimeoutConfig()
     """Timeouts of a topic's calls."""
-    merge: MergeConfig = MergeConfig()
-    """How a split swarm finds itself again."""
     values: ValuesConfig = ValuesConfig()
     """Retained values. Protocol version 1 has none."""
+    merge: MergeConfig = MergeConfig()
+    """How a split swarm finds itself again."""
 
 
-@with_old_names
-@dataclass(frozen=True, repr=False)
+@dataclass(frozen=True, kw_only=True, repr=False)
 class NodeConfig(NodeBase):
     """The options of a node."""
 
@@ -311,8 +308,6 @@ class NodeConfig(NodeBase):
     """Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
     each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
     which topics."""
-    topics: TopicConfig = field(default_factory=TopicConfig)
-    """The options of topics that are joined without options of their own, the DHT's among them."""
     ca_file: str | PathLike[str] | None = None
     """A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
     file in ``SSL_CERT_FILE``, if that is set."""
@@ -334,12 +329,13 @@ class NodeConfig(NodeBase):
     neighbors. Limits: 3 to 32."""
     pin_paths: bool = True
     """Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
-    punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-    Since 0.1.11."""
+    punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option."""
     dir: str | PathLike[str] | None = None
     """The node's folder, created if missing. It has the node's key and its ``state_dir``, unless the program gives
     those, and a relative ``log.path`` lies in it. One node at a time runs on a folder. The option turns no log
-    on. By default, the node has no folder. Since 0.1.12."""
+    on. By default, the node has no folder."""
+    topics: TopicConfig = field(default_factory=TopicConfig)
+    """The options of topics that are joined without options of their own, the DHT's among them."""
 
 
 class NodeOptions(TypedDict, total=False):

@@ -505,7 +505,6 @@ class Topic(BaseTopic):
         - TooLargeError: the content exceeds 64 KiB.
         - TimeoutError: ``timeout`` has passed. It is an UnconfirmedError if the write has happened.
         - RefusedError: the table would exceed ``values.size``, or the topic is managed and this node may not write.
-        - UnsupportedError: the first write without a log reaches only members of releases without values.
         - StorageError: the log cannot be written, as on a full disk.
         - ClosedError: the topic is closed.
 
@@ -714,7 +713,7 @@ class Topic(BaseTopic):
 
     async def holders(self, message: MessageId | Received) -> list[Member]:
         """The members that have a message, or whose programs were told of it, as far as they answer within some seconds.
-        Members with an older version of dtt are left out. Raises InvalidArgumentError on a topic of protocol version 1."""
+        Raises InvalidArgumentError on a topic of protocol version 1."""
         return await _wait.result(self._native.holders(*parts(message)))
 
     async def stored_before(self, cursor: int | None = None, count: int = 100) -> list[Received | Missed | Lagged]:

@@ -115,7 +115,6 @@ class Topic(BaseTopic):
         - TooLargeError: the content exceeds 64 KiB.
         - TimeoutError: ``timeout`` has passed. It is an UnconfirmedError if the write has happened.
         - RefusedError: the table would exceed ``values.size``, or the topic is managed and this node may not write.
-        - UnsupportedError: the first write without a log reaches only members of releases without values.
         - StorageError: the log cannot be written, as on a full disk.
         - ClosedError: the topic is closed.
 

@@ -83,10 +83,10 @@ pub(crate) struct Missed {
     /// How many.
     #[pyo3(get)]
     count: u64,
-    /// The session in which the author sent them, as :attr:`Received.session` has it. It is 0 if an older version has noted them in
-    /// the log. Comparisons and positional patterns leave it out.
+    /// The session in which the author sent them, as :attr:`Received.session` has it. It is 0 if a log of format 1 has noted
+    /// the loss.
     #[pyo3(get)]
-    session: Option<u64>,
+    session: u64,
 }
 
 /// Events may be missing here. If :attr:`missed` is a number, this subscriber was too slow, and its queue was full.
@@ -250,28 +250,26 @@ impl Received {
 #[pymethods]
 impl Missed {
     #[new]
-    #[pyo3(signature = (author, first, count, session = None))]
-    fn new(author: Py<NodeId>, first: u64, count: u64, session: Option<u64>) -> Self {
+    fn new(author: Py<NodeId>, first: u64, count: u64, session: u64) -> Self {
         Self { author, first, count, session }
     }
 
     #[classattr]
-    fn __match_args__() -> (&'static str, &'static str, &'static str) {
-        ("author", "first", "count")
+    fn __match_args__() -> (&'static str, &'static str, &'static str, &'static str) {
+        ("author", "first", "count", "session")
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
-        let names = ["author", "first", "count", "session"];
-        show("Missed", if self.session.is_some() { &names } else { &names[..3] }, &self.fields(py)?)
+        show("Missed", &["author", "first", "count", "session"], &self.fields(py)?)
     }
 
     fn __eq__(&self, py: Python<'_>, other: &Bound<'_, PyAny>) -> PyResult<bool> {
         let Ok(other) = other.cast::<Self>() else { return Ok(false) };
-        self.compared(py)?.eq(other.get().compared(py)?)
+        self.fields(py)?.eq(other.get().fields(py)?)
     }
 
     fn __hash__(&self, py: Python<'_>) -> PyResult<isize> {
-        self.compared(py)?.hash()
+        self.fields(py)?.hash()
     }
 
     fn __copy__(slf: Py<Self>) -> Py<Self> {
@@ -286,11 +284,6 @@ impl Missed {
 impl Missed {
     fn fields<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
         (&self.author, self.first, self.count, self.session).into_pyobject(py)
-    }
-
-    /// Without the session, so that an event equals the `Missed(author, first, count)` of a program that knows of none.
-    fn compared<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
-        (&self.author, self.first, self.count).into_pyobject(py)
     }
 }
 
@@ -376,8 +369,7 @@ impl Maker {
             Event::NeighborUp(peer) => Bound::new(py, NeighborUp { peer: self.peer(py, peer)? })?.into_any(),
             Event::NeighborDown(peer) => Bound::new(py, NeighborDown { peer: self.peer(py, peer)? })?.into_any(),
             Event::Missed { author, session, first, count } => {
-                Bound::new(py, Missed { author: self.peer(py, author)?, first, count, session: Some(session) })?
-                    .into_any()
+                Bound::new(py, Missed { author: self.peer(py, author)?, first, count, session })?.into_any()
             }
             Event::Lagged(missed) => Bound::new(py, Lagged { missed })?.into_any(),
             Event::StateChanged(state) => {

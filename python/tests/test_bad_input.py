@@ -206,6 +206,16 @@ def test_every_kind_of_error_has_its_class() -> None:
     assert issubclass(dtt.TimeoutError, TimeoutError)
     assert issubclass(dtt.InvalidArgumentError, ValueError)
     assert issubclass(dtt.BindError, OSError)
+    assert issubclass(dtt.StorageError, OSError)
+    assert not issubclass(dtt.StorageError, dtt.BindError)
+
+
+def test_options_are_taken_only_by_name() -> None:
+    groups = [getattr(dtt, name) for name in dtt.__all__ if name.endswith("Config")]
+    assert dtt.LogConfig in groups
+    for group in groups:
+        with pytest.raises(TypeError, match="positional argument"):
+            group(None)
 
 
 def test_an_address_in_use_is_a_bind_error(testnet: dtt.Testnet) -> None:
@@ -293,7 +303,6 @@ def test_ids_and_keys() -> None:
             f"Received(content=b'hi', delivered_from={ID!r}, direct=True, scope='swarm', "
             f"author={ID!r}, session=5, number=7, sent_at={SENT_AT!r}, signed=True, replayed=True, cursor=None, late=False)",
         ),
-        (dtt.Missed(ID, 3, 2), f"Missed(author={ID!r}, first=3, count=2)"),
         (dtt.Missed(ID, 3, 2, session=5), f"Missed(author={ID!r}, first=3, count=2, session=5)"),
         (dtt.NeighborUp(ID), f"NeighborUp(peer={ID!r})"),
         (dtt.NeighborDown(ID), f"NeighborDown(peer={ID!r})"),
@@ -309,7 +318,8 @@ def test_events_are_immutable_values(event: dtt.Event, text: str) -> None:
     again = pickle.loads(pickle.dumps(event))
     assert again == event == copy.copy(event)
     assert hash(again) == hash(event)
-    for other in (dtt.Lagged(4), dtt.NeighborUp(dtt.SecretKey.generate().id), None, "text"):
+    other_session = dtt.Missed(ID, 3, 2, session=6)
+    for other in (dtt.Lagged(4), dtt.NeighborUp(dtt.SecretKey.generate().id), other_session, None, "text"):
         assert event != other
     for name in (*type(event).__match_args__, "new"):
         with pytest.raises(AttributeError):
@@ -324,7 +334,7 @@ def test_events_match_by_position_and_by_name() -> None:
         dtt.Received(b"hi", ID),
         dtt.NeighborUp(ID),
         dtt.NeighborDown(ID),
-        dtt.Missed(ID, 5, 6),
+        dtt.Missed(ID, 5, 6, session=7),
         dtt.Lagged(2),
         dtt.StateChanged("alone"),
         dtt.KeyInUse(),

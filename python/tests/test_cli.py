@@ -500,3 +500,10 @@ def test_a_chat_whose_terminal_was_closed_tells_its_neighbors(testnet: dtt.Testn
         # It ends by itself: nothing could end it any more but a signal.
         assert os.waitstatus_to_exitcode(os.waitpid(terminal.pid, 0)[1]) == cli.HUNG_UP
         assert any(isinstance(event, dtt.NeighborDown) for event in events)
+
+
+def test_a_shortened_flag_is_refused_and_a_secret_behind_it_is_not_shown(capsys: pytest.CaptureFixture[str]) -> None:
+    for arguments in (["id", "--topic", "x", "--js"], ["peek", "x", "--secret", "hunter2"]):
+        with pytest.raises(SystemExit, match="2"):
+            cli.main(arguments)
+    assert "hunter2" not in capsys.readouterr().err

@@ -358,7 +358,7 @@ def test_missing_messages_make_the_code_6(
         dtt.SecretKey.generate().id,
         ["--ticket-file", str(shell.ticket_file), "--log", str(tmp_path / "log")],
     )
-    events = [dtt.Missed(author, 0, 2), dtt.Received(b"after the gap", author)]
+    events = [dtt.Missed(author, 0, 2, session=1), dtt.Received(b"after the gap", author)]
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setattr(_sub, "_events", lambda *_: iter(events))
     monkeypatch.setattr(blocking.Topic, "stored_after", lambda _: contextlib.nullcontext(events))

@@ -186,7 +186,12 @@ def test_only_an_old_message_of_its_author_dates_a_gap() -> None:
     one = dtt.SecretKey.generate().id
     other = dtt.SecretKey.generate().id
     old = dtt.Received(b"", one, author=one, sent_at=_since.EPOCH)
-    events: list[dtt.Event] = [dtt.Missed(one, 0, 1), dtt.Missed(other, 0, 1), old, dtt.HistoryEnd()]
+    events: list[dtt.Event] = [
+        dtt.Missed(one, 0, 1, session=1),
+        dtt.Missed(other, 0, 1, session=1),
+        old,
+        dtt.HistoryEnd(),
+    ]
 
     selected = _selection.Selection(_since.ago(60)).apply(iter(events))
     assert list(selected) == [_selection.Omitted(old), events[1], events[3]]

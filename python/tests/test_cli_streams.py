@@ -51,7 +51,7 @@ def test_a_quiet_command_ends_with_its_reader(shell: Shell, command: str) -> Non
     process = shell.start(command, "--json")
     assert process.stdout is not None and process.stderr is not None
     if command == "chat":
-        next(line for line in process.stdout if b'"event": "state"' in line)
+        next(line for line in process.stdout if b'"event": "state_changed"' in line)
     process.stdout.close()
     assert (process.wait(PATIENCE), process.stderr.read()) == (cli.BROKEN_PIPE, b"")
 

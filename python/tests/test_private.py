@@ -151,7 +151,8 @@ def test_what_a_member_cannot_have_is_told(testnet: dtt.Testnet) -> None:
         async with dtt.Node(testnet.node_config()) as one, dtt.Node(testnet.node_config()) as two:
             async with one.join("missed", secret="s") as a, two.join("missed", secret="s", config=small) as b:
                 await asyncio.gather(a.joined(PATIENCE), b.joined(PATIENCE))
-                for content in (b"first", bytes(20_000), b"last"):
+                first = await a.post(b"first")
+                for content in (bytes(20_000), b"last"):
                     await a.broadcast(content)
                 told: list[object] = []
                 async for event in b:
@@ -161,7 +162,7 @@ def test_what_a_member_cannot_have_is_told(testnet: dtt.Testnet) -> None:
                         told.append(event)
                     if b"last" in told:
                         break
-                assert told == [b"first", dtt.Missed(one.id, 1, 1), b"last"]
+                assert told == [b"first", dtt.Missed(one.id, 1, 1, first.session), b"last"]
                 assert b.stats().missed == 1
 
     asyncio.run(main())

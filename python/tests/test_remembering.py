@@ -73,7 +73,7 @@ def test_a_trimmed_log_is_read_in_both_directions_and_deleted(testnet: dtt.Testn
         entries = list(topic.stored_after())
         messages = [entry for entry in entries if isinstance(entry, dtt.Received) and not entry.late]
         assert isinstance(missed := entries[0], dtt.Missed)
-        assert (missed, missed.session) == (dtt.Missed(last.author, 0, missed.count), last.session)
+        assert missed == dtt.Missed(last.author, 0, missed.count, last.session)
         assert [message.number for message in messages] == list(range(40 - len(messages), 40))
         paged: list[dtt.Received] = []
         cursor = None
@@ -162,7 +162,7 @@ def test_a_full_disk_is_an_error_and_loses_nothing(
                 resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
                 with pytest.raises(dtt.StorageError, match=r"the log .*log cannot be written: ") as raised:
                     fill(topic)
-                assert isinstance(raised.value, dtt.BindError)
+                assert not isinstance(raised.value, dtt.BindError)
                 eventually(lambda: "cannot be written" in caplog.text, "the full disk is told")
             finally:
                 resource.setrlimit(resource.RLIMIT_FSIZE, limits)

@@ -24,7 +24,7 @@ from dtt.cli._network._arguments import PEEK, PEEK_EXAMPLE, TESTNET, TESTNET_EXA
 from dtt.cli._scripts import _arguments as _script_arguments
 from dtt.cli._scripts import _identity
 from dtt.cli._scripts._identity import ID, ID_EXAMPLE, TICKET, TICKET_EXAMPLE, run_id, run_ticket
-from dtt.cli._shared import _diagnostics, _notices, _old, _options, _system, _warnings
+from dtt.cli._shared import _diagnostics, _notices, _options, _system, _warnings
 from dtt.cli._shared._exit import (
     BROKEN_PIPE,
     HUNG_UP,
@@ -114,7 +114,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     # A closed stream must not pass for an empty message, or swallow messages.
     prepare_streams(closed_is_error=next(iter(arguments), "") in ("pub", "sub", "request", "set", "get"))
     commands = parser()
-    options, others = commands.parse_known_args(_old.in_full(arguments))
+    options, others = commands.parse_known_args(arguments)
     if others:
         hint = "" if others[0].startswith("-") else getattr(options, "hint", "; a name with spaces needs quotes")
         commands.error(f"unrecognized arguments: {' '.join(others)}{hint}")

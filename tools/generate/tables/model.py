@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[3]
-FIRST_VERSION = "0.1.0"
-#: Options that came after their structure was released. Programs may pass fields by position, so these come last, and
-#: in this order. Add a new one at the end.
+#: The oldest release that programs use. Only an option that came later says since when it exists.
+FIRST_RELEASE = (0, 1, 12)
+#: Options that came after their structure was released. Swift demands labeled arguments in order, so these come last,
+#: and in this order. Add a new one at the end.
 APPENDED = [
     "ca_file",
     "proxy",
@@ -97,7 +98,8 @@ class Option:
 
     @property
     def since_note(self) -> str:
-        return "" if self.since == FIRST_VERSION else f" Since {self.since}."
+        version = tuple(int(part) for part in self.since.split("."))
+        return f" Since {self.since}." if version > FIRST_RELEASE else ""
 
     @property
     def full_doc(self) -> str:

@@ -16,12 +16,11 @@ from typing import Literal, TypedDict
 
 from dtt._checks import Duration, NodeBase, Options, TopicBase
 from dtt._dtt import SecretKey
-from dtt._old import with_old_names
 '''
 MERGE = '''\
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class MergeConfig(Options):
     """Both ways in which a split swarm finds itself again; None switches one off."""
 
@@ -83,8 +82,6 @@ OPTIONAL_KINDS = {
     "proxy": ("str | None", "None"),
     "sockets": ("Sequence[str]", "()"),
 }
-#: Groups that came after `TopicConfig` was released. Programs may pass fields by position, so these come last.
-APPENDED_GROUPS = {"values"}
 
 
 def files(tables: Tables) -> dict[str, str]:
@@ -98,7 +95,7 @@ def files(tables: Tables) -> dict[str, str]:
 def options(tables: Tables) -> str:
     text = OPTIONS_HEAD + "".join(map(alias, tables.options))
     for part in tables.parts:
-        text += "\n\n@dataclass(frozen=True)\n" + class_head(part, f'Options, prefix="{part.field}."')
+        text += "\n\n@dataclass(frozen=True, kw_only=True)\n" + class_head(part, f'Options, prefix="{part.field}."')
         text += "".join(map(option_field, part.settings))
     text += MERGE + "".join(group_field(part) for part in tables.parts if is_merge(part))
     return text + topic_class(tables) + node_class(tables.node) + keywords(tables.node)
@@ -111,12 +108,10 @@ def is_merge(part: Group) -> bool:
 
 def topic_class(tables: Tables) -> str:
     parts = [part for part in tables.parts if not is_merge(part)]
-    text = "\n\n@dataclass(frozen=True)\n" + class_head(tables.topic, "TopicBase")
-    text += "".join(option_field(option) for option in tables.topic.settings if not option.is_appended)
-    text += "".join(group_field(part) for part in parts if part.field not in APPENDED_GROUPS)
-    text += field("merge", "MergeConfig", "MergeConfig()", "How a split swarm finds itself again.")
-    text += "".join(group_field(part) for part in parts if part.field in APPENDED_GROUPS)
-    return text + "".join(option_field(option) for option in tables.topic.settings if option.is_appended)
+    text = "\n\n@dataclass(frozen=True, kw_only=True)\n" + class_head(tables.topic, "TopicBase")
+    text += "".join(map(option_field, tables.topic.settings))
+    text += "".join(map(group_field, parts))
+    return text + field("merge", "MergeConfig", "MergeConfig()", "How a split swarm finds itself again.")
 
 
 def node_class(node: Group) -> str:
@@ -124,11 +119,10 @@ def node_class(node: Group) -> str:
         "The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes. "
         "None stands for the one in `dir`, or else for a new one."
     )
-    text = "\n\n@with_old_names\n@dataclass(frozen=True, repr=False)\n" + class_head(node, "NodeBase")
+    text = "\n\n@dataclass(frozen=True, kw_only=True, repr=False)\n" + class_head(node, "NodeBase")
     text += field("secret_key", "SecretKey | bytes | None", "None", key_doc)
-    text += "".join(option_field(option) for option in node.settings if not option.is_appended)
-    text += field("topics", "TopicConfig", "field(default_factory=TopicConfig)", TOPICS_DOC)
-    return text + "".join(option_field(option) for option in node.settings if option.is_appended)
+    text += "".join(map(option_field, node.settings))
+    return text + field("topics", "TopicConfig", "field(default_factory=TopicConfig)", TOPICS_DOC)
 
 
 def keywords(node: Group) -> str:

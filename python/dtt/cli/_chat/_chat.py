@@ -28,7 +28,6 @@ from dtt.cli._shared import (
     _isolation,
     _limits,
     _notices,
-    _old,
     _options,
     _session,
     _streams,
@@ -340,8 +339,7 @@ class _Json:
         self._say({"event": "start", "id": str(node.id), "nick": nick})
 
     def event(self, event: ChatEvent) -> None:
-        for told in _old.lines(as_json(event, self._folder)):
-            self._say(told)
+        self._say(as_json(event, self._folder))
 
     def found(self, by: str) -> None:
         self._say({"event": "first_neighbor", "found_by": by})
@@ -469,8 +467,7 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
 
 
 async def _linger(topic: dtt.Topic, last: dtt.MessageId) -> None:
-    """Stays until a member has the last line of a pipe, since a slow member fetches what it lacks from this node.
-    Members with an older version of dtt confirm nothing, so that is no error."""
+    """Stays until a member has the last line of a pipe, since a slow member fetches what it lacks from this node."""
     deadline = time.monotonic() + LINGER
     while not await topic.holders(last):
         if time.monotonic() > deadline:

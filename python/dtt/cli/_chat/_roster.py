@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator
 import dtt
 from dtt.cli._shared._printable import printable
 
-#: How often, and at which interval in seconds, the list is read for a new member's nick. Old versions send none.
+#: How often, and at which interval in seconds, the list is read for a new member's nick.
 NICK_POLLS, NICK_POLL_INTERVAL = 20, 0.1
 
 

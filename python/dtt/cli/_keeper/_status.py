@@ -33,8 +33,7 @@ def run(options: argparse.Namespace) -> int:
         return connection.holder, connection.ask("members" if options.members else "status")
 
     holder, status = client.retrying(ask, wire.SILENCE)
-    # A command of 0.1.11 sends no such field.
-    warnings: list[str] = status.get("warnings", [])
+    warnings: list[str] = status["warnings"]
     for warning in warnings:
         _notices.tell(printable(warning))
     if options.members:

@@ -14,7 +14,7 @@ from dtt.cli._shared._exit import NOBODY, Failed
 from dtt.cli._shared._job import Job, Turns
 from dtt.cli._shared._printable import printable
 
-#: How long members may take to say who they are, in seconds. Those with an older version of dtt never do.
+#: How long members may take to say who they are, in seconds.
 SAYS = 10
 
 

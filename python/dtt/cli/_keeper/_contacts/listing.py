@@ -37,10 +37,9 @@ def show(answer: dict[str, Any], options: argparse.Namespace) -> int:
     if unknown := [topic["name"] for topic in answer["topics"] if topic["members"] is None]:
         raise Failed(TROUBLE, f"the members of {', '.join(unknown)} are unknown; dtt status shows the problem")
 
-    # A keeper of 0.1.10 sends no such field.
-    problems = [f"{topic['name']}: {topic['problem']}" for topic in answer["topics"] if topic.get("problem")]
+    problems = [f"{topic['name']}: {topic['problem']}" for topic in answer["topics"] if topic["problem"]]
     for problem in problems:
-        if printable(problem) not in answer.get("warnings", []):
+        if printable(problem) not in answer["warnings"]:
             _notices.tell(printable(problem))
 
     has_silent = any(rows for _, rows in topics)
