@@ -27,7 +27,6 @@ FAILS = "@Throws(DttException::class)"
 # What stands in extensions for Kotlin: in which class, its name in Java, and the rest of the function.
 MEMBERS = {
     "Message": ["getText(): String = text"],
-    "Missed": ["getSession(): Long = session.toLong()"],
     "NodeConfig": ["withOptions(text: String): NodeConfig = withOptions(text)"],
     "NodeId": ["getBytes(): ByteArray = bytes", "getShort(): String = short"],
     "TopicId": ["getBytes(): ByteArray = bytes"],

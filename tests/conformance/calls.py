@@ -161,6 +161,8 @@ def suite_problems(root: Path, table: Table) -> Iterator[str]:
             if verb not in scenarios:
                 yield f"no scenario gives the command {verb}"
     used = set(re.findall(r"(?:\.|::|\{ )(\w+)", driver))
+    for fields in re.findall(r"::\w+ \{ ([\w, ]+) \}", driver):
+        used.update(fields.split(", "))
     codes = set(re.findall(r"Code\.(\w+)", scenarios))
     for row in table.rows:
         is_expected_error = row.type == "ErrorKind" and snake(row.member).upper() in codes

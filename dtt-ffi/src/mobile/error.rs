@@ -17,8 +17,7 @@ pub enum ErrorKind {
     Closed = 3,
     /// The call has reached its time limit.
     Timeout = 4,
-    /// A socket could not be opened, or the endpoint could not start. If the error's `isSystem` is true, the disk has refused a read or a
-    /// write, or the system has no thread left.
+    /// A socket could not be opened, or the endpoint could not start.
     Bind = 5,
     /// The DHT could not be reached, or nobody stored the record.
     Dht = 6,
@@ -28,6 +27,8 @@ pub enum ErrorKind {
     Record = 8,
     /// A defect of this library. Please report it.
     Internal = 9,
+    /// The disk has refused a read or a write, or the system has no thread left.
+    System = 109,
 }
 
 /// Why a member did not answer a request.
@@ -38,7 +39,7 @@ pub enum RequestFailure {
     Refused = 10,
     /// The node is no member of the topic anymore, or cannot be reached.
     NotAMember = 11,
-    /// Its program takes no requests, or its version of this library knows none.
+    /// Its program takes no requests, or is closing the topic.
     Unsupported = 12,
     /// It answers too many requests already.
     Busy = 13,
@@ -66,10 +67,11 @@ impl From<Kind> for ErrorKind {
             Kind::TooLarge => Self::TooLarge,
             Kind::Closed => Self::Closed,
             Kind::Timeout => Self::Timeout,
-            Kind::Bind | Kind::System => Self::Bind,
+            Kind::Bind => Self::Bind,
             Kind::Dht => Self::Dht,
             Kind::Gossip => Self::Gossip,
             Kind::Record => Self::Record,
+            Kind::System => Self::System,
             // A kind that this table does not know.
             _ => Self::Internal,
         }
@@ -86,8 +88,6 @@ pub enum RawError {
         kind: ErrorKind,
         /// The message.
         reason: String,
-        /// The engine's number. Programs match `ErrorKind` exhaustively, so that has no case for 109.
-        number: u16,
         /// Whether a write of a value has happened although it has timed out.
         is_written: bool,
         /// Whether another process has the log open.
@@ -110,7 +110,7 @@ pub enum RawError {
 
 impl RawError {
     fn failed(kind: Kind, reason: String) -> Self {
-        Self::Failed { kind: kind.into(), reason, number: kind.code(), is_written: false, is_log_locked: false }
+        Self::Failed { kind: kind.into(), reason, is_written: false, is_log_locked: false }
     }
 
     pub(super) fn internal(reason: impl Into<String>) -> Self {
@@ -139,7 +139,6 @@ impl From<dtt_core::Error> for RawError {
             _ if error.is_log_locked() => Self::Failed {
                 kind: error.kind().into(),
                 reason: error.to_string(),
-                number: error.kind().code(),
                 is_written: false,
                 is_log_locked: true,
             },
@@ -157,7 +156,6 @@ impl From<dtt_core::Error> for RawError {
                 None => Self::Failed {
                     kind: other.kind().into(),
                     reason: other.to_string(),
-                    number: other.kind().code(),
                     is_written: other.is_written(),
                     is_log_locked: false,
                 },
@@ -226,6 +224,7 @@ pub fn raw_fail_on_purpose(kind: Option<ErrorKind>) -> Result<(), RawError> {
         Some(ErrorKind::Dht) => Error::Dht { operation: "store", reason: reason() },
         Some(ErrorKind::Gossip) => Error::Gossip(reason()),
         Some(ErrorKind::Record) => RecordError::Signature.into(),
+        Some(ErrorKind::System) => Error::System(reason()),
         Some(ErrorKind::Internal) | None => Error::Internal(reason()),
     }))
 }
@@ -255,9 +254,7 @@ mod tests {
 
     #[test]
     fn kinds_have_the_engines_numbers() {
-        let disk = RawError::from(Error::System(String::new()));
-        assert!(matches!(disk, RawError::Failed { kind: ErrorKind::Bind, number: 109, .. }));
-        for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::System) {
+        for kind in Kind::ALL {
             if let Some(failure) = RequestFailure::of(kind) {
                 assert_eq!(failure as u16, kind.code(), "{kind:?}");
                 continue;

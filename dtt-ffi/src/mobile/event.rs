@@ -144,8 +144,7 @@ pub enum Event {
         first: u64,
         /// How many.
         count: u64,
-        // `bindings/keep_missed.py` takes this out of the constructor, the patterns and the comparisons.
-        /// The session in which the author sent them. It is 0 if an older version has noted them in the log.
+        /// The session in which the author sent them. It is 0 if a log of format 1 has noted the loss.
         session: u64,
     },
     /// The history that `history` or `historyAge` of `DeliveryConfig` asks for has come. This event comes once, also if

@@ -1,12 +1,9 @@
 //! A subscriber's queue, read in batches.
 
-use std::{
-    iter,
-    sync::{Arc, Mutex},
-};
+use std::{iter, sync::Arc};
 
 use dtt_core::Topic;
-use dtt_embed::{Listeners, Next, Queue, ReadLog, Unpoisoned};
+use dtt_embed::{Listeners, Next, Queue, ReadLog};
 
 use super::{
     call::{Outcome, RawCancel, run},
@@ -23,7 +20,6 @@ const ENOUGH: usize = 1 << 20;
 #[derive(uniffi::Object)]
 pub struct RawEvents {
     queue: Arc<Queue>,
-    missed_sessions: Mutex<Vec<u64>>,
 }
 
 #[uniffi::export]
@@ -40,15 +36,7 @@ impl RawEvents {
             Ok(Next::Event(event)) => Some(event),
             Ok(Next::Nothing | Next::End) | Err(_) => None,
         });
-        let events = batch(max.max(1) as usize, waiting.filter_map(event));
-        let session = |event: &Event| if let Event::Missed { session, .. } = event { Some(*session) } else { None };
-        *self.missed_sessions.lock().unpoisoned() = events.iter().filter_map(session).collect();
-        events
-    }
-
-    /// The session of each `Missed` in the last batch. Swift's event has no place for it.
-    pub fn missed_sessions(&self) -> Vec<u64> {
-        self.missed_sessions.lock().unpoisoned().clone()
+        batch(max.max(1) as usize, waiting.filter_map(event))
     }
 
     /// Closes the queue, which ends the iteration over it. The topic goes on. This may be called twice.
@@ -67,7 +55,7 @@ impl RawEvents {
     }
 
     fn of(queue: Queue) -> Self {
-        Self { queue: Arc::new(queue), missed_sessions: Mutex::default() }
+        Self { queue: Arc::new(queue) }
     }
 
     /// Takes all events from the engine, so that a closed topic can end.

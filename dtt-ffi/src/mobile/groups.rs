@@ -324,7 +324,7 @@ pub struct DeliveryConfig {
     pub batch_signatures: Option<bool>,
     /// The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
     /// of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
-    /// keeper a lasting key. Default: none. Since 0.1.7.
+    /// keeper a lasting key. Default: none.
     #[uniffi(default = None)]
     pub keepers: Option<Vec<String>>,
 }
@@ -386,13 +386,12 @@ pub struct LogConfig {
     pub lock_wait: Option<Millis>,
     /// Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
     /// own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
-    /// without a log. Default: false. Since 0.1.8.
+    /// without a log. Default: false.
     #[uniffi(default = None)]
     pub outbox: Option<bool>,
     /// The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
     /// Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
     /// messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
-    /// Since 0.1.12.
     #[uniffi(default = None)]
     pub reader: Option<String>,
 }
@@ -462,7 +461,7 @@ pub struct ValuesConfig {
     pub size: Option<u32>,
     /// Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
     /// that it writes. A filter in this list has no comma, and no space at either end. It needs
-    /// `delivery.publishOnly`. Default: none. Since 0.1.8.
+    /// `delivery.publishOnly`. Default: none.
     #[uniffi(default = None)]
     pub keys: Option<Vec<String>>,
 }

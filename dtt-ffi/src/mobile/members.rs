@@ -17,12 +17,11 @@ use super::{
 pub struct Member {
     /// Its id.
     pub id: NodeId,
-    /// Its name for people. Several members may have the same. It is empty if the member has set none, or if its version of this
-    /// library does not tell.
+    /// Its name for people. Several members may have the same. It is empty if the member has set none.
     pub nick: String,
     /// What its program says of it.
     pub status: Vec<u8>,
-    /// When it joined, by its own clock. There is no time if its version of this library does not tell.
+    /// When it joined, by its own clock. There is no time if the member has not told it yet.
     pub since: Option<SystemTime>,
 }
 

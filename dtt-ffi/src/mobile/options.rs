@@ -174,12 +174,12 @@ pub struct NodeConfig {
     pub neighbors: Option<u32>,
     /// Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
     /// punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-    /// Default: true. Since 0.1.11.
+    /// Default: true.
     #[uniffi(default = None)]
     pub pin_paths: Option<bool>,
     /// The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
     /// those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
-    /// By default, the node has no folder. Since 0.1.12.
+    /// By default, the node has no folder.
     #[uniffi(default = None)]
     pub dir: Option<String>,
 }

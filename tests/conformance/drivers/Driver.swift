@@ -58,14 +58,14 @@ func bytes(_ hex: String) -> Data {
 
 func unixMilliseconds(_ time: Date?) -> Int64 { Int64((time?.timeIntervalSince1970 ?? 0) * 1000) }
 
-func tell(_ id: String, _ event: Event, session: UInt64? = nil) {
+func tell(_ id: String, _ event: Event) {
     switch event {
     case .received(let message):
         let sent = "\(message.session!) \(unixMilliseconds(message.sentAt)) \(message.deliveredFrom.hex)"
         let flags = "\(message.signed) \(message.replayed) \(message.late) \(message.direct) \(message.scope == .neighbors)"
         say("\(id) item message \(message.author!.hex) \(message.number!) \(message.cursor ?? 0) \(hex(message.content)) \(sent) \(flags)")
     case .lagged(let missed): say("\(id) item lagged \(missed ?? 0)")
-    case .missed(let author, let first, let count): say("\(id) item missed \(count) \(author.hex) \(first) \(session ?? 0)")
+    case .missed(let author, let first, let count, let session): say("\(id) item missed \(count) \(author.hex) \(first) \(session)")
     default: break
     }
 }
@@ -245,9 +245,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "stored": queues[words[0]] = try topics[words[1]].stored(after: UInt64(words[2])!)
     case "read":
         var left = Int(words[1])!
-        var events = queues[words[0]].withSessions
-        while left > 0, let (event, session) = try await events.next() {
-            tell(id, event, session: session)
+        let events = queues[words[0]]
+        while left > 0, let event = try await events.next() {
+            tell(id, event)
             if case .received = event { left -= 1 }
         }
         try Task.checkCancellation()

@@ -335,11 +335,6 @@ void uniffi_dtt_fn_free_rawevents(uint64_t handle, RustCallStatus *_Nonnull out_
 void uniffi_dtt_fn_method_rawevents_end(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_MISSED_SESSIONS
-#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_MISSED_SESSIONS
-RustBuffer uniffi_dtt_fn_method_rawevents_missed_sessions(uint64_t ptr, RustCallStatus *_Nonnull out_status
-);
-#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_READY
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_READY
 uint64_t uniffi_dtt_fn_method_rawevents_ready(uint64_t ptr, RustBuffer cancel
@@ -1574,12 +1569,6 @@ uint16_t uniffi_dtt_checksum_method_rawcancel_cancel(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_END
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_END
 uint16_t uniffi_dtt_checksum_method_rawevents_end(void
-
-);
-#endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_MISSED_SESSIONS
-#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_MISSED_SESSIONS
-uint16_t uniffi_dtt_checksum_method_rawevents_missed_sessions(void
 
 );
 #endif

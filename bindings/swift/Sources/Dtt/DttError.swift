@@ -26,26 +26,22 @@ public struct DttError: DttFailure, LocalizedError, CustomStringConvertible, Has
     public let kind: ErrorKind
     /// What went wrong. The text names the argument, the limit and the value.
     public let message: String
-    /// The number of ``kind``, or 109 if ``isSystem``. It is the same in every language.
-    public let code: Int
     public let isWritten: Bool
     public let isLogLocked: Bool
 
-    /// Whether the disk has refused a read or a write, or the system has no thread left. The ``kind`` is `bind` then, as for a socket.
-    public var isSystem: Bool { code == systemCode }
-    public var errorDescription: String? { message }
-    public var description: String { "DttError(\(isSystem ? "SYSTEM" : errorKindName(kind: kind))): \(message)" }
-}
-
-extension DttError {
-    /// Makes an error, for an app's tests and previews. With `isSystem`, pass the kind `bind`, as the library does.
-    public init(kind: ErrorKind, message: String, isSystem: Bool = false, isWritten: Bool = false, isLogLocked: Bool = false) {
-        let code = isSystem ? systemCode : Int(kind.rawValue)
-        self.init(kind: kind, message: message, code: code, isWritten: isWritten, isLogLocked: isLogLocked)
+    /// Makes an error, for an app's tests and previews.
+    public init(kind: ErrorKind, message: String, isWritten: Bool = false, isLogLocked: Bool = false) {
+        self.kind = kind
+        self.message = message
+        self.isWritten = isWritten
+        self.isLogLocked = isLogLocked
     }
-}
 
-private let systemCode = 109
+    /// The number of ``kind``, the same in every language.
+    public var code: Int { Int(kind.rawValue) }
+    public var errorDescription: String? { message }
+    public var description: String { "DttError(\(errorKindName(kind: kind))): \(message)" }
+}
 
 /// A member did not answer a request, or a managed topic or the table of values does not allow a call.
 public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible, Hashable, Sendable {
@@ -98,14 +94,11 @@ func native<T: Sendable>(
 
 private func readable(_ error: any Error) -> any Error {
     switch error as? RawError {
-    case .Failed(let kind, let reason, let number, let isWritten, let isLogLocked):
-        DttError(kind: kind, message: reason, code: Int(number), isWritten: isWritten, isLogLocked: isLogLocked)
+    case .Failed(let kind, let reason, let isWritten, let isLogLocked):
+        DttError(kind: kind, message: reason, isWritten: isWritten, isLogLocked: isLogLocked)
     case .NotAnswered(let failure, let reason, let refusal): RequestError(failure: failure, message: reason, refusal: refusal)
     case .Cancelled: CancellationError()
     // A panic, as the generated code reports it.
-    case nil:
-        DttError(
-            kind: .internal, message: "the library panicked: \(error.localizedDescription)", code: Int(ErrorKind.internal.rawValue),
-            isWritten: false, isLogLocked: false)
+    case nil: DttError(kind: .internal, message: "the library panicked: \(error.localizedDescription)")
     }
 }

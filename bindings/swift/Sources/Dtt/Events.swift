@@ -15,14 +15,12 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// nil if the topic was closed already.
     private let raw: RawEvents?
-    // Guards the four properties below.
+    // Guards the three properties below.
     private let lock = NSLock()
     /// Keeps the topic's node followed by `followLifecycle`, until the queue or the topic is closed.
     private var topic: Topic?
     private var taken: [Event] = []
     private var next = 0
-    /// Of each `missed` that is left in `taken`.
-    private var missedSessions: ArraySlice<UInt64> = []
 
     init(_ raw: RawEvents?, of topic: Topic) {
         self.topic = topic
@@ -31,18 +29,14 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// The next event; nil when the topic or this queue is closed and everything has been read, and when the task is cancelled.
     public func next(isolation: isolated (any Actor)? = #isolation) async throws -> Event? {
-        try await nextWithSession(isolation: isolation)?.event
-    }
-
-    private func nextWithSession(isolation: isolated (any Actor)?) async throws -> WithSessions.Element? {
         guard let raw else { return nil }
         while !Task.isCancelled {
-            if let event = take() { return event }
+            if let event = tryNext() { return event }
             do {
                 if try await !native({ try await raw.ready(cancel: $0) }) {
                     // A reader of stored entries also ends on an open topic, and still keeps that topic open.
                     lock.withLock { if topic?.state == nil { topic = nil } }
-                    return take()
+                    return tryNext()
                 }
             } catch is CancellationError {
                 return nil
@@ -53,14 +47,6 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// The next event if there is one now.
     public func tryNext() -> Event? {
-        take()?.event
-    }
-
-    /// The same queue, each event with its author's session: `for try await (event, session) in events.withSessions`. It says to which
-    /// session the numbers of a `missed` belong, and is nil for events other than `missed` and `received`.
-    public var withSessions: WithSessions { WithSessions(events: self) }
-
-    private func take() -> WithSessions.Element? {
         lock.lock()
         defer { lock.unlock() }
         if next == taken.count {
@@ -69,13 +55,7 @@ public final class Events: AsyncSequence, @unchecked Sendable {
             if taken.isEmpty { return nil }
         }
         defer { next += 1 }
-        switch taken[next] {
-        case .received(let message): return (taken[next], message.session)
-        case .missed:
-            if missedSessions.isEmpty { missedSessions = (raw?.missedSessions() ?? [])[...] }
-            return (taken[next], missedSessions.popFirst())
-        default: return (taken[next], nil)
-        }
+        return taken[next]
     }
 
     /// Closes the queue, which ends the iteration. The topic goes on. This may be called twice.
@@ -89,24 +69,6 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     public func makeAsyncIterator() -> Iterator {
         Iterator(events: self)
-    }
-
-    /// See ``Events/withSessions``.
-    public struct WithSessions: AsyncSequence, AsyncIteratorProtocol, Sendable {
-        public typealias Element = (event: Event, session: UInt64?)
-
-        let events: Events
-
-        public func makeAsyncIterator() -> Self { self }
-
-        public mutating func next() async throws -> Element? {
-            try await events.nextWithSession(isolation: nil)
-        }
-
-        @available(macOS 15, iOS 18, *)
-        public mutating func next(isolation actor: isolated (any Actor)?) async throws -> Element? {
-            try await events.nextWithSession(isolation: actor)
-        }
     }
 
     /// An iteration. It goes on where the last one ended.

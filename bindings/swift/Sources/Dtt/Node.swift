@@ -87,7 +87,7 @@ public final class Node: Sendable {
     ///   - `invalidArgument`: an option is invalid, the topic is open with another rotation, or the log cannot be
     ///     opened, as when another process has it (`isLogLocked`).
     ///   - `timeout`: no neighbor came within the timeout.
-    ///   - `bind` with `isSystem`: no thread can be started, or the stored access list of a managed topic is unusable.
+    ///   - `system`: no thread can be started, or the stored access list of a managed topic is unusable.
     ///   - `closed`: the node is closed.
     public func join(
         _ name: String,

@@ -117,7 +117,7 @@ public final class Topic: Sendable {
     ///
     /// - Throws: ``DttError``:
     ///   - `invalidArgument`: the topic has no `log.reader`, or the cursor is not one of this log.
-    ///   - with `isSystem`: the log cannot be written, as on a full disk.
+    ///   - `system`: the log cannot be written, as on a full disk.
     ///   - `closed`: the topic is closed.
     public func commit(_ cursor: UInt64?) async throws {
         try await native { [raw] in try await raw.commit(cursor: cursor, cancel: $0) }
@@ -125,14 +125,14 @@ public final class Topic: Sendable {
 
     /// Waits until all that is in the topic's log survives a loss of power.
     ///
-    /// - Throws: ``DttError`` with `isSystem` if the disk does not take it, and of the kinds `closed`, and `invalidArgument` if the topic has no log.
+    /// - Throws: ``DttError`` of the kinds `system` if the disk does not take it, `closed`, and `invalidArgument` if the topic has no log.
     public func flush() async throws {
         try await native { [raw] in try await raw.flush(cancel: $0) }
     }
 
     /// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at `path`.
     ///
-    /// - Throws: ``DttError`` with `isSystem` if the copy cannot be written, and of the kinds `closed`, and `invalidArgument` if the topic has no log
+    /// - Throws: ``DttError`` of the kinds `system` if the copy cannot be written, `closed`, and `invalidArgument` if the topic has no log
     ///   or `path` is a log in use.
     public func backup(to path: String) async throws {
         try await native { [raw] in try await raw.backup(path: path, cancel: $0) }
@@ -141,7 +141,7 @@ public final class Topic: Sendable {
     /// Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
     /// members have: a later join fetches it again.
     ///
-    /// - Throws: ``DttError`` with `isSystem` if the disk fails, and of the kinds `closed`, and `invalidArgument` if the topic has no log.
+    /// - Throws: ``DttError`` of the kinds `system` if the disk fails, `closed`, and `invalidArgument` if the topic has no log.
     public func deleteLog() async throws {
         try await native { [raw] in try await raw.deleteLog(cancel: $0) }
         try await close()
@@ -178,7 +178,7 @@ public final class Topic: Sendable {
     ///   - `tooLarge`: the content exceeds ``maxMessageSize``.
     ///   - `timeout`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk
     ///     are too slow, or the node is suspended.
-    ///   - `bind` with `isSystem`: the log cannot be written, as on a full disk. Nothing was sent.
+    ///   - `system`: the log cannot be written, as on a full disk. Nothing was sent.
     ///   - `closed`: the topic is closed.
     ///
     ///   Or ``RequestError``:
@@ -211,8 +211,7 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.confirm(message: message, stores: Int64(stores), limit: limit, cancel: $0) }
     }
 
-    /// The members that have a message, or whose programs were told of it, as far as they answer within some seconds. Members with an
-    /// older version of the library are left out.
+    /// The members that have a message, or whose programs were told of it, as far as they answer within some seconds.
     ///
     /// - Throws: ``DttError`` of the kinds `closed`, and `invalidArgument` on a topic of protocol version 1.
     public func holders(of message: MessageId) async throws -> [Member] {
@@ -345,12 +344,11 @@ public final class Topic: Sendable {
     ///   - `invalidArgument`: the key is invalid, or `stores` exceeds 8.
     ///   - `tooLarge`: the content exceeds 64 KiB.
     ///   - `timeout`: `limit` has passed. `isWritten` says whether the write has happened.
-    ///   - `bind` with `isSystem`: the log cannot be written, as on a full disk.
+    ///   - `system`: the log cannot be written, as on a full disk.
     ///   - `closed`: the topic is closed.
     ///
     ///   Or ``RequestError``:
     ///   - `refused`: the table would exceed `values.size`, or the topic is managed and this node may not write.
-    ///   - `unsupported`: the first write without a log reaches only members of releases without values.
     public func set(_ key: String, _ content: Data, stores: Int? = nil, within limit: Duration = .seconds(30)) async throws {
         try await write(key, content, stores.map { Int64($0) }, limit)
     }
@@ -378,9 +376,8 @@ public final class Topic: Sendable {
     /// keys. In a filter, `+` matches one level, and a final `#` zero or more. The result is no dictionary, since two keys with different
     /// bytes can be equal strings.
     ///
-    /// - Throws: ``RequestError`` with `unsupported` if all those members are of releases without values, and with `refused` if they have
-    ///   more values than this node has room for. ``DttError`` of the kinds `timeout` (also if no other member is there), `invalidArgument`
-    ///   and `closed`.
+    /// - Throws: ``RequestError`` with `refused` if those members have more values than this node has room for. ``DttError`` of the kinds
+    ///   `timeout` (also if no other member is there), `invalidArgument` and `closed`.
     public func values(_ filter: String = "#", within limit: Duration = .seconds(30)) async throws -> [Value] {
         try await native { [raw] in try await raw.values(filter: filter, limit: limit, cancel: $0) }
     }
@@ -456,7 +453,7 @@ public final class Topic: Sendable {
     /// - Throws: ``DttError``:
     ///   - `invalidArgument`: the topic is not managed, the name is invalid, or `expires` is not between 1 s and 365
     ///     days.
-    ///   - `bind` with `isSystem`: the owner's disk is full.
+    ///   - `system`: the owner's disk is full.
     ///   - `closed`: the topic is closed.
     ///
     ///   Or ``RequestError``:

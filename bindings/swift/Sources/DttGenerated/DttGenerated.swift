@@ -1412,11 +1412,6 @@ public protocol RawEventsProtocol: AnyObject, Sendable {
     func end()
 
     /**
-     * The session of each `Missed` in the last batch. Swift's event has no place for it.
-     */
-    func missedSessions()  -> [UInt64]
-
-    /**
      * Waits until there is an event or the queue has ended. Returns false if it has ended and everything was taken.
      */
     func ready(cancel: RawCancel?) async throws  -> Bool
@@ -1495,18 +1490,6 @@ open func end()  {try! rustCall() {
             self.uniffiCloneHandle(),uniffiCallStatus
     )
 }
-}
-
-    /**
-     * The session of each `Missed` in the last batch. Swift's event has no place for it.
-     */
-open func missedSessions() -> [UInt64]  {
-    return try!  FfiConverterSequenceUInt64.lift(try! rustCall() {
-        uniffiCallStatus in
-    uniffi_dtt_fn_method_rawevents_missed_sessions(
-            self.uniffiCloneHandle(),uniffiCallStatus
-    )
-})
 }
 
     /**
@@ -5181,7 +5164,7 @@ public struct DeliveryConfig: Equatable, Hashable {
     /**
      * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
      * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
-     * keeper a lasting key. Default: none. Since 0.1.7.
+     * keeper a lasting key. Default: none.
      */
     public var keepers: [String]?
 
@@ -5236,7 +5219,7 @@ public struct DeliveryConfig: Equatable, Hashable {
         /**
          * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
          * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
-         * keeper a lasting key. Default: none. Since 0.1.7.
+         * keeper a lasting key. Default: none.
          */keepers: [String]? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait
@@ -5710,14 +5693,13 @@ public struct LogConfig: Equatable, Hashable {
     /**
      * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
      * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
-     * without a log. Default: false. Since 0.1.8.
+     * without a log. Default: false.
      */
     public var outbox: Bool?
     /**
      * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
      * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
      * messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
-     * Since 0.1.12.
      */
     public var reader: String?
 
@@ -5744,13 +5726,12 @@ public struct LogConfig: Equatable, Hashable {
         /**
          * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
          * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
-         * without a log. Default: false. Since 0.1.8.
+         * without a log. Default: false.
          */outbox: Bool? = nil,
         /**
          * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
          * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
          * messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
-         * Since 0.1.12.
          */reader: String? = nil) {
         self.path = path
         self.keep = keep
@@ -5820,8 +5801,7 @@ public struct Member: Equatable, Hashable {
      */
     public var id: NodeId
     /**
-     * Its name for people. Several members may have the same. It is empty if the member has set none, or if its version of this
-     * library does not tell.
+     * Its name for people. Several members may have the same. It is empty if the member has set none.
      */
     public var nick: String
     /**
@@ -5829,7 +5809,7 @@ public struct Member: Equatable, Hashable {
      */
     public var status: Data
     /**
-     * When it joined, by its own clock. There is no time if its version of this library does not tell.
+     * When it joined, by its own clock. There is no time if the member has not told it yet.
      */
     public var since: Date?
 
@@ -5840,14 +5820,13 @@ public struct Member: Equatable, Hashable {
          * Its id.
          */id: NodeId,
         /**
-         * Its name for people. Several members may have the same. It is empty if the member has set none, or if its version of this
-         * library does not tell.
+         * Its name for people. Several members may have the same. It is empty if the member has set none.
          */nick: String,
         /**
          * What its program says of it.
          */status: Data,
         /**
-         * When it joined, by its own clock. There is no time if its version of this library does not tell.
+         * When it joined, by its own clock. There is no time if the member has not told it yet.
          */since: Date?) {
         self.id = id
         self.nick = nick
@@ -6513,13 +6492,13 @@ public struct NodeConfig: Equatable, Hashable {
     /**
      * Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
      * punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-     * Default: true. Since 0.1.11.
+     * Default: true.
      */
     public var pinPaths: Bool?
     /**
      * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
      * those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
-     * By default, the node has no folder. Since 0.1.12.
+     * By default, the node has no folder.
      */
     public var dir: String?
 
@@ -6594,12 +6573,12 @@ public struct NodeConfig: Equatable, Hashable {
         /**
          * Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
          * punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-         * Default: true. Since 0.1.11.
+         * Default: true.
          */pinPaths: Bool? = nil,
         /**
          * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
          * those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
-         * By default, the node has no folder. Since 0.1.12.
+         * By default, the node has no folder.
          */dir: String? = nil) {
         self.secretKey = secretKey
         self.relays = relays
@@ -8599,7 +8578,7 @@ public struct ValuesConfig: Equatable, Hashable {
     /**
      * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
      * that it writes. A filter in this list has no comma, and no space at either end. It needs
-     * `delivery.publishOnly`. Default: none. Since 0.1.8.
+     * `delivery.publishOnly`. Default: none.
      */
     public var keys: [String]?
 
@@ -8615,7 +8594,7 @@ public struct ValuesConfig: Equatable, Hashable {
         /**
          * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
          * that it writes. A filter in this list has no comma, and no space at either end. It needs
-         * `delivery.publishOnly`. Default: none. Since 0.1.8.
+         * `delivery.publishOnly`. Default: none.
          */keys: [String]? = nil) {
         self.size = size
         self.keys = keys
@@ -8943,8 +8922,7 @@ public enum ErrorKind: UInt16, Equatable, Hashable {
      */
     case timeout = 4
     /**
-     * A socket could not be opened, or the endpoint could not start. If the error's `isSystem` is true, the disk has refused a read or a
-     * write, or the system has no thread left.
+     * A socket could not be opened, or the endpoint could not start.
      */
     case bind = 5
     /**
@@ -8963,6 +8941,10 @@ public enum ErrorKind: UInt16, Equatable, Hashable {
      * A defect of this library. Please report it.
      */
     case `internal` = 9
+    /**
+     * The disk has refused a read or a write, or the system has no thread left.
+     */
+    case system = 109
 
 
 
@@ -9001,6 +8983,8 @@ public struct FfiConverterTypeErrorKind: FfiConverterRustBuffer {
         case 8: return .record
 
         case 9: return .`internal`
+
+        case 10: return .system
 
         default: throw UniffiInternalError.unexpectedEnumCase
         }
@@ -9044,6 +9028,10 @@ public struct FfiConverterTypeErrorKind: FfiConverterRustBuffer {
 
         case .`internal`:
             writeInt(&buf, Int32(9))
+
+
+        case .system:
+            writeInt(&buf, Int32(10))
 
         }
     }
@@ -9109,7 +9097,10 @@ public enum Event: Equatable, Hashable {
          */first: UInt64,
         /**
          * How many.
-         */count: UInt64
+         */count: UInt64,
+        /**
+         * The session in which the author sent them. It is 0 if a log of format 1 has noted the loss.
+         */session: UInt64
     )
     /**
      * The history that `history` or `historyAge` of `DeliveryConfig` asks for has come. This event comes once, also if
@@ -9168,10 +9159,8 @@ public struct FfiConverterTypeEvent: FfiConverterRustBuffer {
         case 3: return .neighborDown(peer: try FfiConverterTypeNodeId.read(from: &buf)
         )
 
-        case 4:
-            let missed: Event = .missed(author: try FfiConverterTypeNodeId.read(from: &buf), first: try FfiConverterUInt64.read(from: &buf), count: try FfiConverterUInt64.read(from: &buf))
-            _ = try FfiConverterUInt64.read(from: &buf)
-            return missed
+        case 4: return .missed(author: try FfiConverterTypeNodeId.read(from: &buf), first: try FfiConverterUInt64.read(from: &buf), count: try FfiConverterUInt64.read(from: &buf), session: try FfiConverterUInt64.read(from: &buf)
+        )
 
         case 5: return .historyEnd
 
@@ -9206,12 +9195,12 @@ public struct FfiConverterTypeEvent: FfiConverterRustBuffer {
             FfiConverterTypeNodeId.write(peer, into: &buf)
 
 
-        case let .missed(author,first,count):
+        case let .missed(author,first,count,session):
             writeInt(&buf, Int32(4))
             FfiConverterTypeNodeId.write(author, into: &buf)
             FfiConverterUInt64.write(first, into: &buf)
             FfiConverterUInt64.write(count, into: &buf)
-            FfiConverterUInt64.write(UInt64(0), into: &buf)
+            FfiConverterUInt64.write(session, into: &buf)
 
 
         case .historyEnd:
@@ -9795,9 +9784,6 @@ enum RawError: Swift.Error, Equatable, Hashable {
          * The message.
          */reason: String,
         /**
-         * The engine's number. Programs match `ErrorKind` exhaustively, so that has no case for 109.
-         */number: UInt16,
-        /**
          * Whether a write of a value has happened although it has timed out.
          */isWritten: Bool,
         /**
@@ -9850,7 +9836,6 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
         case 1: return .Failed(
             kind: try FfiConverterTypeErrorKind.read(from: &buf),
             reason: try FfiConverterString.read(from: &buf),
-            number: try FfiConverterUInt16.read(from: &buf),
             isWritten: try FfiConverterBool.read(from: &buf),
             isLogLocked: try FfiConverterBool.read(from: &buf)
             )
@@ -9872,11 +9857,10 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
 
 
 
-        case let .Failed(kind,reason,number,isWritten,isLogLocked):
+        case let .Failed(kind,reason,isWritten,isLogLocked):
             writeInt(&buf, Int32(1))
             FfiConverterTypeErrorKind.write(kind, into: &buf)
             FfiConverterString.write(reason, into: &buf)
-            FfiConverterUInt16.write(number, into: &buf)
             FfiConverterBool.write(isWritten, into: &buf)
             FfiConverterBool.write(isLogLocked, into: &buf)
 
@@ -10028,7 +10012,7 @@ public enum RequestFailure: UInt16, Equatable, Hashable {
      */
     case notAMember = 11
     /**
-     * Its program takes no requests, or its version of this library knows none.
+     * Its program takes no requests, or is closing the topic.
      */
     case unsupported = 12
     /**
@@ -11249,31 +11233,6 @@ fileprivate struct FfiConverterOptionTypeRawSecretKey: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-fileprivate struct FfiConverterSequenceUInt64: FfiConverterRustBuffer {
-    typealias SwiftType = [UInt64]
-
-    public static func write(_ value: [UInt64], into buf: inout [UInt8]) {
-        let len = Int32(value.count)
-        writeInt(&buf, len)
-        for item in value {
-            FfiConverterUInt64.write(item, into: &buf)
-        }
-    }
-
-    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [UInt64] {
-        let len: Int32 = try readInt(&buf)
-        var seq = [UInt64]()
-        seq.reserveCapacity(Int(len))
-        for _ in 0 ..< len {
-            seq.append(try FfiConverterUInt64.read(from: &buf))
-        }
-        return seq
-    }
-}
-
-#if swift(>=5.8)
-@_documentation(visibility: private)
-#endif
 fileprivate struct FfiConverterSequenceString: FfiConverterRustBuffer {
     typealias SwiftType = [String]
 
@@ -12064,9 +12023,6 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawevents_end() != 40631) {
-        return InitializationResult.apiChecksumMismatch
-    }
-    if (uniffi_dtt_checksum_method_rawevents_missed_sessions() != 17132) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawevents_ready() != 57541) {

@@ -16,7 +16,7 @@ import Testing
 
         let late = DttError(kind: .timeout, message: "late", isWritten: true)
         #expect(late.code == 4 && late.isWritten && !late.isLogLocked)
-        #expect(DttError(kind: .bind, message: "full", isSystem: true).code == 109)
+        #expect(DttError(kind: .system, message: "full").code == 109)
         let removed: any DttFailure = RequestError(failure: .refused, message: "gone", refusal: "removed")
         #expect(removed.code == 10 && removed.refusal == "removed")
     }

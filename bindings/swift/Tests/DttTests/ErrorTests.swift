@@ -16,14 +16,14 @@ import Testing
             (.closed, "the topic is closed"), (.timeout, "broadcast did not finish within 5000 ms"),
             (.bind, "cannot bind the endpoint: on purpose"), (.dht, "dht store failed: on purpose"),
             (.gossip, "gossip: on purpose"), (.record, "record: its signature is not valid"),
-            (.internal, "internal error: on purpose"),
+            (.internal, "internal error: on purpose"), (.system, "on purpose"),
         ]
         for (number, (kind, words)) in words.enumerated() {
             do {
                 try native { try rawFailOnPurpose(kind: kind) }
                 Issue.record("it did not fail")
             } catch let error as DttError {
-                #expect(error.kind == kind && error.code == number + 1 && error.message == words)
+                #expect(error.kind == kind && error.code == (kind == .system ? 109 : number + 1) && error.message == words)
                 #expect(error.localizedDescription == words)
                 #expect("\(error)" == "DttError(\(errorKindName(kind: kind))): \(words)")
             }

@@ -116,14 +116,14 @@ import Testing
         #expect(large.content == content)
         #expect(pair.his.stats.payloadsFetched == 1)
         var missed: Event?
-        for try await (event, session) in missing.withSessions {
+        for try await event in missing {
             if case .received = event { Issue.record("it came") }
             guard case .missed = event else { continue }
-            #expect(session != nil && session == large.session)
             missed = event
             break
         }
-        #expect(missed == .missed(author: pair.alice.id, first: 1, count: 1))
+        let session = try #require(large.session)
+        #expect(missed == .missed(author: pair.alice.id, first: 1, count: 1, session: session))
         #expect(small.stats.missed == 1)
         try await carol.close()
         try await pair.close()

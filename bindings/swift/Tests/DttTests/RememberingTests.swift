@@ -41,7 +41,7 @@ import Testing
         let all = try topic.stored(after: 0)
         for try await event in all {
             if case .received(let message) = event { messages.append(message) }
-            if case .missed(_, _, let count) = event { missed += count }
+            if case .missed(_, _, let count, _) = event { missed += count }
         }
         let total = Int(missed) + messages.count
         #expect(missed > 0)

@@ -166,7 +166,7 @@ class TeamTest : SmokeTest() {
         val state = team.state.first { it.isConnected && !it.isUnconfirmed(it.lines.single()) }
         assertFalse(state.hasGaps)
         assertTrue(state.withNewer(Event.Lagged(null)).hasGaps)
-        assertTrue(state.withOlder(listOf(Event.Missed(state.me!!, 1uL, 1uL))).hasGaps)
+        assertTrue(state.withOlder(listOf(Event.Missed(state.me!!, 1uL, 1uL, 1uL))).hasGaps)
     }
 
     @Test

@@ -30,7 +30,7 @@ import Foundation
                 case .received(let message):
                     // A topic of protocol version 1 does not say who wrote a message.
                     say("\(message.author?.short ?? "somebody")\(message.replayed ? ", earlier" : ""): \(message.text)")
-                case .missed(let author, _, let count): say("* \(count) messages of \(author.short) are missing")
+                case .missed(let author, _, let count, _): say("* \(count) messages of \(author.short) are missing")
                 case .lagged(let missed): say("* too slow: \(missed.map { "\($0) " } ?? "")events are missing")
                 case .historyEnd: break
                 case .keyInUse: say("* Another process uses this key")

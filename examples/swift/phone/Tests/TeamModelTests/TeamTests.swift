@@ -138,7 +138,7 @@
             var lagged = team.state
             lagged.append(.lagged(missed: nil))
             var missed = team.state
-            missed.prepend([.missed(author: line.author, first: 1, count: 1)])
+            missed.prepend([.missed(author: line.author, first: 1, count: 1, session: 1)])
             #expect(!team.state.hasGaps && lagged.hasGaps && missed.hasGaps)
             try await team.close()
         }

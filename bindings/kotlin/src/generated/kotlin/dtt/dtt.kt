@@ -812,8 +812,6 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawevents_end(
     ): Int
-    external fun uniffi_dtt_checksum_method_rawevents_missed_sessions(
-    ): Int
     external fun uniffi_dtt_checksum_method_rawevents_ready(
     ): Int
     external fun uniffi_dtt_checksum_method_rawevents_take(
@@ -1037,8 +1035,6 @@ internal object UniffiLib {
     ): Unit
     external fun uniffi_dtt_fn_method_rawevents_end(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawevents_missed_sessions(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
-    ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawevents_ready(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawevents_take(`ptr`: Long,`max`: Int,uniffi_out_err: UniffiRustCallStatus,
@@ -1561,9 +1557,6 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawevents_end() and 0xFFFF) != 40631) {
-        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
-    }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_missed_sessions() and 0xFFFF) != 17132) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawevents_ready() and 0xFFFF) != 57541) {
@@ -3658,11 +3651,6 @@ public interface RawEventsInterface {
     fun `end`()
 
     /**
-     * The session of each `Missed` in the last batch. Swift's event has no place for it.
-     */
-    fun `missedSessions`(): List<kotlin.ULong>
-
-    /**
      * Waits until there is an event or the queue has ended. Returns false if it has ended and everything was taken.
      */
     suspend fun `ready`(`cancel`: RawCancel?): kotlin.Boolean
@@ -3795,22 +3783,6 @@ open class RawEvents: Disposable, AutoCloseable, RawEventsInterface
 }
     }
 
-
-
-
-    /**
-     * The session of each `Missed` in the last batch. Swift's event has no place for it.
-     */override fun `missedSessions`(): List<kotlin.ULong> {
-            return FfiConverterSequenceULong.lift(
-    callWithHandle {
-    uniffiRustCall() { _status ->
-    UniffiLib.uniffi_dtt_fn_method_rawevents_missed_sessions(
-        it,
-        _status)
-}
-    }
-    )
-    }
 
 
 
@@ -9249,7 +9221,7 @@ data class DeliveryConfig (
     /**
      * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
      * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
-     * keeper a lasting key. Default: none. Since 0.1.7.
+     * keeper a lasting key. Default: none.
      */
     val `keepers`: List<kotlin.String>? = null
 
@@ -9711,7 +9683,7 @@ data class LogConfig (
     /**
      * Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
      * own readings without downloading the topic's history. It needs `delivery.publishOnly`, and has no effect
-     * without a log. Default: false. Since 0.1.8.
+     * without a log. Default: false.
      */
     val `outbox`: kotlin.Boolean? = null
     ,
@@ -9719,7 +9691,6 @@ data class LogConfig (
      * The name of a reader whose position the log saves: 1 to 64 ASCII letters, digits, `-`, `_` and `.`.
      * Subscribers then read the log after the cursor of that reader's last `commit`, including this node's own
      * messages. It needs a log. By default, there is no reader, so the word `default` is no name. Limits: 1 to 64.
-     * Since 0.1.12.
      */
     val `reader`: kotlin.String? = null
 
@@ -9806,8 +9777,7 @@ data class Member (
     val `id`: NodeId
     ,
     /**
-     * Its name for people. Several members may have the same. It is empty if the member has set none, or if its version of this
-     * library does not tell.
+     * Its name for people. Several members may have the same. It is empty if the member has set none.
      */
     val `nick`: kotlin.String
     ,
@@ -9817,7 +9787,7 @@ data class Member (
     val `status`: kotlin.ByteArray
     ,
     /**
-     * When it joined, by its own clock. There is no time if its version of this library does not tell.
+     * When it joined, by its own clock. There is no time if the member has not told it yet.
      */
     val `since`: java.time.Instant?
 
@@ -10339,14 +10309,14 @@ data class NodeConfig (
     /**
      * Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole
      * punching is repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-     * Default: true. Since 0.1.11.
+     * Default: true.
      */
     val `pinPaths`: kotlin.Boolean? = null
     ,
     /**
      * The node's folder, created if missing. It has the node's key and its `stateDir`, unless the program gives
      * those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
-     * By default, the node has no folder. Since 0.1.12.
+     * By default, the node has no folder.
      */
     val `dir`: kotlin.String? = null
 
@@ -12056,7 +12026,7 @@ data class ValuesConfig (
     /**
      * Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
      * that it writes. A filter in this list has no comma, and no space at either end. It needs
-     * `delivery.publishOnly`. Default: none. Since 0.1.8.
+     * `delivery.publishOnly`. Default: none.
      */
     val `keys`: List<kotlin.String>? = null
 
@@ -12282,8 +12252,7 @@ enum class ErrorKind(val value: kotlin.UShort) {
      */
     TIMEOUT(4u),
     /**
-     * A socket could not be opened, or the endpoint could not start. If the error's `isSystem` is true, the disk has refused a read or a
-     * write, or the system has no thread left.
+     * A socket could not be opened, or the endpoint could not start.
      */
     BIND(5u),
     /**
@@ -12301,7 +12270,11 @@ enum class ErrorKind(val value: kotlin.UShort) {
     /**
      * A defect of this library. Please report it.
      */
-    INTERNAL(9u);
+    INTERNAL(9u),
+    /**
+     * The disk has refused a read or a write, or the system has no thread left.
+     */
+    SYSTEM(109u);
 
 
 
@@ -12399,15 +12372,13 @@ sealed class Event {
         /**
          * How many.
          */
-        val `count`: kotlin.ULong) : Event()
+        val `count`: kotlin.ULong,
+        /**
+         * The session in which the author sent them. It is 0 if a log of format 1 has noted the loss.
+         */
+        val `session`: kotlin.ULong) : Event()
 
     {
-        /**
-         * The session in which the author sent them. It is 0 if an older version has noted them in the log.
-         */
-        var `session`: kotlin.ULong = 0uL
-            @JvmSynthetic internal set
-
 
 
         @SinceKotlin("99.0") @JvmName("getFirst") fun getFirstForJava(): Long = first.toLong()
@@ -12493,7 +12464,8 @@ public object FfiConverterTypeEvent : FfiConverterRustBuffer<Event>{
                 FfiConverterTypeNodeId.read(buf),
                 FfiConverterULong.read(buf),
                 FfiConverterULong.read(buf),
-                ).also { it.`session` = FfiConverterULong.read(buf) }
+                FfiConverterULong.read(buf),
+                )
             5 -> Event.HistoryEnd
             6 -> Event.Lagged(
                 FfiConverterOptionalULong.read(buf),
@@ -13036,11 +13008,6 @@ sealed class RawException: kotlin.Exception() {
         val `reason`: kotlin.String,
 
         /**
-         * The engine's number. Programs match `ErrorKind` exhaustively, so that has no case for 109.
-         */
-        val `number`: kotlin.UShort,
-
-        /**
          * Whether a write of a value has happened although it has timed out.
          */
         val `isWritten`: kotlin.Boolean,
@@ -13051,7 +13018,7 @@ sealed class RawException: kotlin.Exception() {
         val `isLogLocked`: kotlin.Boolean
         ) : RawException() {
         override val message
-            get() = "kind=${ `kind` }, reason=${ `reason` }, number=${ `number` }, isWritten=${ `isWritten` }, isLogLocked=${ `isLogLocked` }"
+            get() = "kind=${ `kind` }, reason=${ `reason` }, isWritten=${ `isWritten` }, isLogLocked=${ `isLogLocked` }"
     }
 
     /**
@@ -13109,7 +13076,6 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
             1 -> RawException.Failed(
                 FfiConverterTypeErrorKind.read(buf),
                 FfiConverterString.read(buf),
-                FfiConverterUShort.read(buf),
                 FfiConverterBoolean.read(buf),
                 FfiConverterBoolean.read(buf),
                 )
@@ -13130,7 +13096,6 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 4UL
                 + FfiConverterTypeErrorKind.allocationSize(value.`kind`)
                 + FfiConverterString.allocationSize(value.`reason`)
-                + FfiConverterUShort.allocationSize(value.`number`)
                 + FfiConverterBoolean.allocationSize(value.`isWritten`)
                 + FfiConverterBoolean.allocationSize(value.`isLogLocked`)
             )
@@ -13154,7 +13119,6 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 buf.putInt(1)
                 FfiConverterTypeErrorKind.write(value.`kind`, buf)
                 FfiConverterString.write(value.`reason`, buf)
-                FfiConverterUShort.write(value.`number`, buf)
                 FfiConverterBoolean.write(value.`isWritten`, buf)
                 FfiConverterBoolean.write(value.`isLogLocked`, buf)
                 Unit
@@ -13296,7 +13260,7 @@ enum class RequestFailure(val value: kotlin.UShort) {
      */
     NOT_A_MEMBER(11u),
     /**
-     * Its program takes no requests, or its version of this library knows none.
+     * Its program takes no requests, or is closing the topic.
      */
     UNSUPPORTED(12u),
     /**
@@ -14682,34 +14646,6 @@ public object FfiConverterOptionalTypeRawSecretKey: FfiConverterRustBuffer<RawSe
         } else {
             buf.put(1)
             FfiConverterTypeRawSecretKey.write(value, buf)
-        }
-    }
-}
-
-
-
-
-/**
- * @suppress
- */
-public object FfiConverterSequenceULong: FfiConverterRustBuffer<List<kotlin.ULong>> {
-    override fun read(buf: ByteBuffer): List<kotlin.ULong> {
-        val len = buf.getInt()
-        return List<kotlin.ULong>(len) {
-            FfiConverterULong.read(buf)
-        }
-    }
-
-    override fun allocationSize(value: List<kotlin.ULong>): ULong {
-        val sizeForLength = 4UL
-        val sizeForItems = value.map { FfiConverterULong.allocationSize(it) }.sum()
-        return sizeForLength + sizeForItems
-    }
-
-    override fun write(value: List<kotlin.ULong>, buf: ByteBuffer) {
-        buf.putInt(value.size)
-        value.iterator().forEach {
-            FfiConverterULong.write(it, buf)
         }
     }
 }

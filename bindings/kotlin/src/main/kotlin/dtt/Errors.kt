@@ -22,33 +22,17 @@ public abstract class DttFailure internal constructor(message: String) : Excepti
  * A call of this library failed, for a reason that is no [RequestFailure].
  *
  * @property kind the kind of the error
- * @property code the number of [kind], or 109 if [isSystem]
  */
-public class DttException internal constructor(
+public class DttException @JvmOverloads constructor(
     public val kind: ErrorKind,
     message: String,
-    override val code: Int,
-    override val isWritten: Boolean,
-    override val isLogLocked: Boolean,
+    override val isWritten: Boolean = false,
+    override val isLogLocked: Boolean = false,
 ) : DttFailure(message) {
-    public constructor(kind: ErrorKind, message: String) : this(kind, message, kind.value.toInt(), false, false)
+    override val code: Int get() = kind.value.toInt()
 
-    /** Makes an error with details, for an app's tests. With [isSystem], pass the kind `BIND`, as the library does. */
-    public constructor(
-        kind: ErrorKind,
-        message: String,
-        isSystem: Boolean = false,
-        isWritten: Boolean = false,
-        isLogLocked: Boolean = false,
-    ) : this(kind, message, if (isSystem) SYSTEM else kind.value.toInt(), isWritten, isLogLocked)
-
-    /** Whether the disk has refused a read or a write, or the system has no thread left. The [kind] is `BIND` then, as for a socket. */
-    public val isSystem: Boolean get() = code == SYSTEM
-
-    override fun toString(): String = "DttException(${if (isSystem) "SYSTEM" else kind.name}): $message"
+    override fun toString(): String = "DttException(${kind.name}): $message"
 }
-
-private const val SYSTEM = 109
 
 /** Runs a call of the native library, and turns its errors into those of applications. */
 internal inline fun <T> native(call: () -> T): T =
@@ -80,7 +64,7 @@ internal fun loneSurrogate(argument: String): DttException =
     DttException(ErrorKind.INVALID_ARGUMENT, "$argument: the text has a lone surrogate, so it has no form in UTF-8")
 
 internal fun readable(error: RawException): Exception = when (error) {
-    is RawException.Failed -> DttException(error.kind, error.reason, error.number.toInt(), error.isWritten, error.isLogLocked)
+    is RawException.Failed -> DttException(error.kind, error.reason, error.isWritten, error.isLogLocked)
     is RawException.NotAnswered -> RequestException(error.failure, error.reason, error.refusal)
     is RawException.Cancelled -> java.util.concurrent.CancellationException("the call was cancelled")
 }

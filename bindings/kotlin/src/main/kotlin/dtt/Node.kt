@@ -82,7 +82,7 @@ public class Node private constructor(
      * - `INVALID_ARGUMENT`: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
      *   as when another process has it (`isLogLocked`).
      * - `TIMEOUT`: no neighbor came within the timeout.
-     * - `BIND` with `isSystem`: no thread can be started, or the stored access list of a managed topic is unusable.
+     * - `SYSTEM`: no thread can be started, or the stored access list of a managed topic is unusable.
      * - `CLOSED`: the node is closed.
      */
     public suspend fun join(
@@ -237,9 +237,6 @@ public class Node private constructor(
         topics.clear()
         native { raw.close(null) }
     }
-
-    /** Old: see [closeAndWait]. */
-    public suspend fun shutdown(): Unit = closeAndWait()
 
     /**
      * Begins to close the node and returns at once. [closeAndWait] does the same and waits for the end.

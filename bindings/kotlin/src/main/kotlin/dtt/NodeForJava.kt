@@ -25,7 +25,7 @@ public sealed class NodeForJava {
      * - `INVALID_ARGUMENT`: an option is invalid, the topic is open with another rotation, or the log cannot be opened,
      *   as when another process has it (`isLogLocked`).
      * - `TIMEOUT`: no neighbor came within the timeout.
-     * - `BIND` with `isSystem`: no thread can be started, or the stored access list of a managed topic is unusable.
+     * - `SYSTEM`: no thread can be started, or the stored access list of a managed topic is unusable.
      * - `CLOSED`: the node is closed.
      */
     @SinceKotlin("99.0") @JvmName("join") @JvmOverloads

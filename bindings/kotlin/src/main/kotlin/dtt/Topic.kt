@@ -72,7 +72,7 @@ public class Topic internal constructor(
      * - `TOO_LARGE`: the content exceeds [maxMessageSize].
      * - `TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
      *   too slow, or the node is suspended.
-     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk. Nothing was sent.
+     * - `SYSTEM`: the log cannot be written, as on a full disk. Nothing was sent.
      * - `CLOSED`: the topic is closed.
      * @throws RequestException
      * - `REFUSED`: the topic is managed, and this node may not write.
@@ -83,8 +83,7 @@ public class Topic internal constructor(
     public suspend fun post(content: ByteArray): MessageId = native { raw.post(content, null) }
 
     /**
-     * The members that have a message, or whose programs were told of it, as far as they answer within some seconds. Members with an
-     * older version of the library are left out.
+     * The members that have a message, or whose programs were told of it, as far as they answer within some seconds.
      *
      * @throws DttException `CLOSED`, and `INVALID_ARGUMENT` on a topic of protocol version 1
      */
@@ -220,11 +219,10 @@ public class Topic internal constructor(
      * - `INVALID_ARGUMENT`: the key is invalid, or [stores] exceeds 8.
      * - `TOO_LARGE`: the content exceeds 64 KiB.
      * - `TIMEOUT`: [limit] has passed. `isWritten` says whether the write has happened.
-     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk.
+     * - `SYSTEM`: the log cannot be written, as on a full disk.
      * - `CLOSED`: the topic is closed.
      * @throws RequestException
      * - `REFUSED`: the table would exceed `values.size`, or the topic is managed and this node may not write.
-     * - `UNSUPPORTED`: the first write without a log reaches only members of releases without values.
      */
     public suspend fun set(key: String, content: ByteArray, stores: Int? = null, limit: Duration = 30.seconds): Unit =
         native { raw.writeValue(wellFormed("key", key), content, stores?.toLong(), limit, null) }
@@ -245,8 +243,7 @@ public class Topic internal constructor(
      * Catches up with the neighbors and the responding keepers, and returns the values whose keys match a filter. In a filter, `+` matches
      * one level, and a final `#` zero or more.
      *
-     * @throws RequestException `UNSUPPORTED` if all those members are of releases without values, and `REFUSED` if they have more values
-     *   than this node has room for
+     * @throws RequestException `REFUSED` if those members have more values than this node has room for
      * @throws DttException `TIMEOUT`, also if no other member is there, `INVALID_ARGUMENT`, `CLOSED`
      */
     public suspend fun values(filter: String = "#", limit: Duration = 30.seconds): Map<String, Value> =
@@ -321,7 +318,7 @@ public class Topic internal constructor(
      * @throws DttException
      * - `INVALID_ARGUMENT`: the topic is not managed, the name is invalid, or `expires` is not between 1 s and 365
      *   days.
-     * - `BIND` with `isSystem`: the owner's disk is full.
+     * - `SYSTEM`: the owner's disk is full.
      * - `CLOSED`: the topic is closed.
      * @throws RequestException
      * - `REFUSED`: this node is neither the owner nor an admin, or the owner denies it, as when 1,024 invitations are
@@ -460,7 +457,7 @@ public class Topic internal constructor(
      *
      * @throws DttException
      * - `INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
-     * - with `isSystem`: the log cannot be written, as on a full disk.
+     * - `SYSTEM`: the log cannot be written, as on a full disk.
      * - `CLOSED`: the topic is closed.
      */
     public suspend fun commit(cursor: ULong?): Unit = native { raw.commit(cursor, null) }
@@ -468,14 +465,14 @@ public class Topic internal constructor(
     /**
      * Waits until all that is in the topic's log survives a loss of power.
      *
-     * @throws DttException with `isSystem` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     * @throws DttException `SYSTEM` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
      */
     public suspend fun flush(): Unit = native { raw.flush(null) }
 
     /**
      * Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at [path].
      *
-     * @throws DttException with `isSystem` if the copy cannot be written, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log or [path] is a log in use
+     * @throws DttException `SYSTEM` if the copy cannot be written, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log or [path] is a log in use
      */
     public suspend fun backup(path: String): Unit = native { raw.backup(wellFormed("path", path), null) }
 
@@ -483,7 +480,7 @@ public class Topic internal constructor(
      * Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
      * members have: a later join fetches it again.
      *
-     * @throws DttException with `isSystem` if the disk fails, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     * @throws DttException `SYSTEM` if the disk fails, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
      */
     public suspend fun deleteLog() {
         native { raw.deleteLog(null) }
@@ -527,9 +524,6 @@ public class Topic internal constructor(
         releaseNode()
         native { raw.close(null) }
     }
-
-    /** Old: see [closeAndWait]. */
-    public suspend fun leave(): Unit = closeAndWait()
 
     /**
      * Begins to close the topic and returns at once. [closeAndWait] does the same and waits for the end.

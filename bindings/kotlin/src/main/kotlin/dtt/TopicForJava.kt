@@ -28,7 +28,7 @@ public sealed class TopicForJava {
      * - `TOO_LARGE`: the content exceeds `maxMessageSize`.
      * - `TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
      *   too slow, or the node is suspended.
-     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk. Nothing was sent.
+     * - `SYSTEM`: the log cannot be written, as on a full disk. Nothing was sent.
      * - `CLOSED`: the topic is closed.
      *
      * The future fails with a [RequestException] for:
@@ -84,7 +84,7 @@ public sealed class TopicForJava {
      * The future fails with a [DttException] for:
      * - `INVALID_ARGUMENT`: the topic is not managed, the name is invalid, or `expires` is not between 1 s and 365
      *   days.
-     * - `BIND` with `isSystem`: the owner's disk is full.
+     * - `SYSTEM`: the owner's disk is full.
      * - `CLOSED`: the topic is closed.
      *
      * The future fails with a [RequestException] for:
@@ -232,12 +232,11 @@ public sealed class TopicForJava {
      * - `INVALID_ARGUMENT`: the key is invalid, or [stores] exceeds 8.
      * - `TOO_LARGE`: the content exceeds 64 KiB.
      * - `TIMEOUT`: [limit] has passed. `isWritten` says whether the write has happened.
-     * - `BIND` with `isSystem`: the log cannot be written, as on a full disk.
+     * - `SYSTEM`: the log cannot be written, as on a full disk.
      * - `CLOSED`: the topic is closed.
      *
      * The future fails with a [RequestException] for:
      * - `REFUSED`: the table would exceed `values.size`, or the topic is managed and this node may not write.
-     * - `UNSUPPORTED`: the first write without a log reaches only members of releases without values.
      */
     @SinceKotlin("99.0") @JvmName("set") @JvmOverloads
     public fun setForJava(key: String, content: ByteArray, stores: Int? = null, limit: Duration = REQUEST): CompletableFuture<Void?> =
@@ -327,7 +326,7 @@ public sealed class TopicForJava {
      *
      * The future fails with a [DttException] for:
      * - `INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
-     * - `isSystem`: the log cannot be written, as on a full disk.
+     * - `SYSTEM`: the log cannot be written, as on a full disk.
      * - `CLOSED`: the topic is closed.
      */
     @SinceKotlin("99.0") @JvmName("commit")

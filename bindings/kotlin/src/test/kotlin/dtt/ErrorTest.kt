@@ -14,13 +14,13 @@ class ErrorTest {
         val words = listOf(
             "argument: on purpose", "message: 5000 bytes, the limit is 4057 bytes", "the topic is closed",
             "broadcast did not finish within 5000 ms", "cannot bind the endpoint: on purpose", "dht store failed: on purpose",
-            "gossip: on purpose", "record: its signature is not valid", "internal error: on purpose",
+            "gossip: on purpose", "record: its signature is not valid", "internal error: on purpose", "on purpose",
         )
         assertEquals(words.size, ErrorKind.entries.size)
         ErrorKind.entries.forEachIndexed { n, kind ->
             val error = failsWith(kind, words[n]) { native { rawFailOnPurpose(kind) } }
             assertEquals(words[n], error.message)
-            assertEquals(n + 1, error.code)
+            assertEquals(if (kind == ErrorKind.SYSTEM) 109 else n + 1, error.code)
             assertEquals("DttException(${errorKindName(kind)}): ${words[n]}", error.toString())
         }
     }
@@ -61,13 +61,12 @@ class ErrorTest {
 
     @Test
     fun `one type catches every error, and neither of the two catches the other`() {
-        val failed = RawException.Failed(ErrorKind.BIND, "disk", 109u, isWritten = false, isLogLocked = false)
+        val failed = RawException.Failed(ErrorKind.SYSTEM, "disk", isWritten = false, isLogLocked = false)
         val errors = listOf(failed, RawException.NotAnswered(RequestFailure.REFUSED, "no", null))
         val (disk, refused) = errors.map { readable(it) as DttFailure }
         assertEquals(listOf(109, 10), listOf(disk.code, refused.code))
         assertEquals(false to false, (disk is RequestException) to (refused is DttException))
-        assertEquals(ErrorKind.BIND to true, (disk as DttException).run { kind to isSystem })
-        assertEquals(false, DttException(ErrorKind.BIND, "socket").isSystem)
+        assertEquals(ErrorKind.SYSTEM, (disk as DttException).kind)
     }
 
     @Test

@@ -141,7 +141,7 @@ internal object WithoutLibrary {
         assertEquals("ping", Request(ada, "ping".encodeToByteArray()).text)
         assertEquals("pong", MemberResponse(bob, "pong".encodeToByteArray()).text)
         assertEquals("DttException(TOO_LARGE): large", "${DttException(ErrorKind.TOO_LARGE, "large")}")
-        assertEquals("DttException(SYSTEM): full", "${DttException(ErrorKind.BIND, "full", isSystem = true)}")
+        assertEquals("DttException(SYSTEM): full", "${DttException(ErrorKind.SYSTEM, "full")}")
         check(DttException(ErrorKind.TIMEOUT, "late", isWritten = true).isWritten)
         assertEquals("removed", RequestException(RequestFailure.REFUSED, "gone", "removed").refusal)
     }

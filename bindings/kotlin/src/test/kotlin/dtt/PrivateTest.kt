@@ -122,13 +122,14 @@ class PrivateTest {
             val content = ByteArray(pair.hers.maxMessageSize) { (it % 251).toByte() }
             assertEquals(1 shl 20, content.size)
             pair.hers.broadcast(content)
-            assertArrayEquals(content, events.message().content)
+            val large = events.message()
+            assertArrayEquals(content, large.content)
             assertEquals(1uL, pair.his.stats.payloadsFetched)
             while (true) {
                 val event = checkNotNull(missing.next())
                 assertFalse(event is Event.Received) { "$event" }
                 if (event is Event.Missed) {
-                    assertEquals(Event.Missed(pair.alice.id, 1uL, 1uL), event)
+                    assertEquals(Event.Missed(pair.alice.id, 1uL, 1uL, checkNotNull(large.session)), event)
                     break
                 }
             }

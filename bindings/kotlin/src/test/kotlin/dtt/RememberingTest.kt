@@ -54,8 +54,7 @@ class RememberingTest {
             val topic = node.join("trimmed", "secret", config = config)
             val entries = topic.storedAfter().use { it.toList() }
             val missed = entries.first() as Event.Missed
-            assertEquals(Event.Missed(node.id, 0uL, missed.count), missed)
-            assertEquals(last.session, missed.session)
+            assertEquals(Event.Missed(node.id, 0uL, missed.count, last.session), missed)
             val messages = entries.filterIsInstance<Event.Received>()
             assertTrue(messages.size > 4 && messages.last().message.number == last.number && messages.none { it.message.late })
             val paged = mutableListOf<Event.Received>()
