@@ -163,6 +163,7 @@ copy_checkout() {
 }
 
 # Sets `releases` to the released versions, oldest first, and `released_library_size` to the last measured bytes of libdtt.so.
+# `last_release` is the newest version, and `frozen` is the folder with that version's programs.
 # shellcheck disable=SC2034
 read_releases() {
   local release commit size
@@ -171,6 +172,7 @@ read_releases() {
     [[ $release == [0-9]* ]] || continue
     releases+=("$release")
     release_commits+=("$commit")
+    last_release=$release frozen=tests/released/$release
     [ -z "$size" ] || released_library_size=$size
   done <"${BASH_SOURCE[0]%lib.sh}../tests/released/releases.txt"
 }
@@ -188,12 +190,6 @@ commit_of() {
 # The version of the work tree. tools/dist/set-version changes it.
 present_version() {
   sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml
-}
-
-# released_files PATTERN: the files tests/released/*/PATTERN, oldest first.
-released_files() {
-  local release
-  for release in "${releases[@]}"; do compgen -G "tests/released/$release/$1" || true; done
 }
 
 # pair_talks PROGRAM: two processes of a chat program meet on a testnet, send messages in both directions, and end with

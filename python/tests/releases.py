@@ -1,4 +1,4 @@
-"""The released versions, whose programs and stored files are in tests/released."""
+"""The released versions, whose stored files are in tests/released, beside the programs of the last one."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from pathlib import Path
 RELEASED = Path(__file__).parents[2] / "tests/released"
 _ROWS = [line.split() for line in (RELEASED / "releases.txt").read_text().splitlines() if not line.startswith("#")]
 COMMITS = {version: commit for version, commit, *_ in _ROWS}
-#: Oldest first. Each has only the programs that no earlier one has.
+#: Oldest first.
 RELEASES = list(COMMITS)
+LAST_RELEASE = RELEASES[-1]
 
 
 def releases_with(stored: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""``dtt mqtt`` with a bridge of 0.1.9, and with a broker that is not mosquitto."""
+"""``dtt mqtt`` with a bridge of the last release, and with a broker that is not mosquitto."""
 
 from __future__ import annotations
 
@@ -9,35 +9,24 @@ import sys
 from pathlib import Path
 
 import pytest
-from mqtt_sites import Site, Sites, assert_all_arrive, heard, run_dtt, start, wait_for_repairs, wait_for_state
-from releases import COMMITS
+from mqtt_sites import Sites, assert_all_arrive, heard, start, wait_for_repairs, wait_for_state
+from releases import COMMITS, LAST_RELEASE
 
 pytestmark = pytest.mark.mqtt_long
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "dtt"
-RELEASE_9 = CACHE / "released" / COMMITS["0.1.9"]
+RELEASED_PACKAGE = CACHE / "released" / COMMITS[LAST_RELEASE]
 HIVEMQ_JARS = CACHE / "hivemq"
 HIVEMQ_SOURCES = Path(__file__).parents[2] / "tools/test/hivemq"
 
 
-def release_9() -> dict[str, str]:
-    """The environment in which Python imports that release."""
-    assert RELEASE_9.exists(), "run tools/test/released-python 0.1.9"
-    return os.environ | {"PYTHONPATH": str(RELEASE_9)}
-
-
-def start_release_9(*sites: Site) -> None:
-    for site in sites:
-        site.environment = release_9()
-        site.launch("import dtt\nassert dtt.__version__.startswith('0.1.9')").wait_for("connected to")
-        site.environment = dict(os.environ)
-
-
-def test_a_bridge_of_release_9_works_beside_a_new_one(sites: Sites) -> None:
+def test_a_bridge_of_the_last_release_works_beside_a_new_one(sites: Sites) -> None:
+    assert RELEASED_PACKAGE.exists(), "run tools/test/released-python last"
     home = sites.add("home", "--both", "#")
     cabin = sites.add("cabin", "--both", "#", "--prefix", "cabin")
     large = "x" * 200_000
-    start_release_9(home)
+    home.environment = os.environ | {"PYTHONPATH": str(RELEASED_PACKAGE)}
+    home.launch(f"import dtt\nassert dtt.__version__.startswith('{LAST_RELEASE}')").wait_for("connected to")
     home.retain("cabin/map", large)
     home.drain()
     start(cabin)
@@ -52,54 +41,14 @@ def test_a_bridge_of_release_9_works_beside_a_new_one(sites: Sites) -> None:
     cabin.wait_until_retained({"map": large, "devices": large, "up": "49"})
     wait_for_repairs(sites.member(), home)
     assert home.retained() == {"cabin/map": large, "cabin/devices": large, "cabin/up": "49"}
-    assert not home.bridge.count("MQTT message") + at_home.count("dtt/sites")
+    assert not home.bridge.count("MQTT message")
+    for listener in (at_home, at_cabin):
+        assert (
+            len({line for line in listener.lines() if line.startswith("dtt/sites/") and line.endswith(" online")}) == 2
+        )
 
     assert home.status().returncode == 0
-    subprocess.run([sys.executable, "-m", "dtt", "status", "--dir", cabin.folder], env=release_9(), check=True)
-
-
-def test_a_folder_of_release_9_is_upgraded_and_downgraded(sites: Sites) -> None:
-    cabin = sites.add("cabin", "--both", "#")
-    home = sites.add("home", "--both", "#")
-    large = "x" * 200_000
-    start(cabin)
-    cabin.retain("devices", large)
-    cabin.drain()
-    start_release_9(home)
-    at_home = home.listen()
-    at_cabin = cabin.listen()
-    home.retain("own", "x")
-    cabin.publish("theirs", "x")
-    at_cabin.wait_for("own x")
-    at_home.wait_for("theirs x")
-
-    for number, start_next in enumerate([start, start_release_9, start]):
-        home.bridge.stop()
-        cabin.publish("up", str(number))
-        home.publish("down", str(number))
-        start_next(home)
-        assert_all_arrive(at_home, "up", number + 1)
-        assert_all_arrive(at_cabin, "down", number + 1)
-        # Version 0.1.9 had skipped the large message.
-        home.wait_until_retained({"own": "x", "devices": large})
-        assert not home.bridge.count("session") + home.bridge.count("backup")
-
-    assert at_cabin.count("own x") == at_home.count("theirs x") == 1
-
-
-def test_what_release_9_has_refilled_leaves_with_a_new_ticket(sites: Sites) -> None:
-    cabin = sites.add("cabin", "--out", "#")
-    home = sites.add("home", "--in", "#")
-    start_release_9(cabin)
-    cabin.retain("state", "x")
-    cabin.drain()
-    cabin.empty_broker()
-    cabin.wait_until_retained({"state": "x"})
-    cabin.bridge.stop()
-
-    sites.ticket.write_text(run_dtt("ticket").stdout)
-    start(cabin, home)
-    home.wait_until_retained({"state": "x"})
+    subprocess.run([sys.executable, "-m", "dtt", "status", "--dir", cabin.folder], env=home.environment, check=True)
 
 
 def test_hivemq(sites: Sites) -> None:

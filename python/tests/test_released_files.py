@@ -1,4 +1,4 @@
-"""The files that releases have left of managed topics, values and the command. The engine's tests open their plain logs."""
+"""The files that releases have left of nodes, managed topics, values and the command. The engine's tests open plain logs."""
 
 from __future__ import annotations
 
@@ -36,6 +36,7 @@ KEEP_DAYS = 36500
 with_access_files = pytest.mark.parametrize("folder", ["0.1.0-5"], indirect=True)
 with_values = pytest.mark.parametrize("folder", releases_with("values"), indirect=True)
 with_fleet = pytest.mark.parametrize("folder", releases_with("fleet"), indirect=True)
+with_nodes = pytest.mark.parametrize("folder", releases_with("nodes"), indirect=True)
 #: Nothing answers there.
 NO_DHT = "127.0.0.1:1"
 #: Prints whom each device finds with a ticket that names nobody. The keeper has a new log, so it knows no device to dial.
@@ -50,6 +51,18 @@ with dtt.blocking.Node(config, secret_key=key, bind_addresses=["127.0.0.1:%d" % 
     for options in written["devices"].values():
         with dtt.blocking.Node(config.with_options(options)) as device:
             print(*device.join(ticket, timeout={PATIENCE}).neighbors)
+"""
+#: Prints whom each node finds with a ticket that names nobody. The author has no files, so it knows no node to dial.
+NODES = f"""
+import json, pathlib, dtt.blocking
+written = json.loads(pathlib.Path("nodes.json").read_text())
+ticket = dtt.Ticket(written["ticket"])
+config = dtt.Testnet.node_config_for("{NO_DHT}")
+for name in written["ids"]:
+    with dtt.blocking.Node(config, secret_key=bytes([1]) * 32, bind_addresses=["127.0.0.1:%d" % written["port"]]) as author:
+        kept = author.join(ticket)
+        with dtt.blocking.Node(config, dir=name) as node:
+            print(*node.join(ticket, timeout={PATIENCE}).neighbors)
 """
 
 
@@ -146,6 +159,42 @@ def test_a_log_has_its_values_names_and_messages(testnet: dtt.Testnet, folder: P
             with member(testnet, folder, "writer") as writer:
                 fetching = writer.join(topic.ticket(addresses=True), log=folder / f"new-{start}.log")
                 assert table(fetching.values(timeout=PATIENCE)) == expected["values"]
+
+
+def test_a_key_file_is_that_of_the_same_node(capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["id", "--key-file", str(RELEASED / "0.1.0-2/data/node.key")]) == 0
+    assert capsys.readouterr().out == "0bf11862fa27a8958242b5d79aac79696dd71f3dcc169586e667809ca74a38b2\n"
+
+
+@with_nodes
+@pytest.mark.parametrize("name", ["closed", "killed"])
+def test_a_nodes_folder_has_its_key_and_its_readers_positions(testnet: dtt.Testnet, folder: Path, name: str) -> None:
+    written = json.loads((folder / "nodes/nodes.json").read_text())
+    ticket = dtt.Ticket(written["ticket"])
+    for _start in range(2):
+        for reader, committed in written["readers"].items():
+            with blocking.Node(testnet.node_config(), dir=folder / "nodes" / name) as node:
+                assert str(node.id) == written["ids"][name]
+                topic = node.join(ticket, log="notes.log", options=f"log.reader={reader},log.keep={KEEP_DAYS}d")
+                stored = [it.content.decode() if isinstance(it, dtt.Received) else it for it in topic.stored_after(0)]
+                assert stored == written["messages"]
+
+                unread = written["messages"][committed:]
+                entries = (
+                    it for it in topic.events(PATIENCE) if isinstance(it, dtt.Received | dtt.Missed | dtt.Lagged)
+                )
+                first = [next(entries) for _ in unread]
+                assert [it.content.decode() if isinstance(it, dtt.Received) else it for it in first] == unread, reader
+
+
+@with_nodes
+@needs_faketime
+def test_a_nodes_folder_has_its_saved_peer(folder: Path) -> None:
+    written = json.loads((folder / "nodes/nodes.json").read_text())
+    # Saved peers expire, so the members run an hour after the files were written.
+    clock = with_clock(FAKETIME=f"{written['written_at'] + 3600 - int(time.time()):+}")
+    found = subprocess.check_output([*clock, sys.executable, "-c", NODES], cwd=folder / "nodes", text=True)
+    assert found.split() == [str(dtt.SecretKey(bytes([1]) * 32).id)] * 2
 
 
 def test_sub_resumes_at_the_saved_cursor(testnet: dtt.Testnet, folder: Path) -> None:

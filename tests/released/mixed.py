@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Nodes of released versions and of today are members of the same topics. Each pair also runs with its roles swapped.
+"""Nodes of the last release and of today are members of the same topics. Each pair also runs with its roles swapped.
 
-usage: mixed.py FOLDER [last | earlier | CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/test/released-python)
+usage: mixed.py FOLDER [short | long | CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/test/released-python)
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
+import logging
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -29,7 +29,16 @@ TODAY = "today"
 
 
 def tell(**what: object) -> None:
-    print(json.dumps(what), flush=True)
+    # One write, since the engine's logging tells from another thread.
+    print(json.dumps(what) + "\n", end="", flush=True)
+
+
+class UnservedRequests(logging.Handler):
+    """Tells of each control request that the engine has reset, with the reason."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if "control request was not served" in record.getMessage():
+            tell(unserved=record.getMessage())
 
 
 async def member(options: dict[str, Any]) -> None:
@@ -55,7 +64,6 @@ async def member(options: dict[str, Any]) -> None:
         )
 
     async def hear(topic: dtt.Topic) -> None:
-        # 0.1.0-2 has no logs.
         async for event in topic.events(after=None) if "log" in options else topic:
             match event:
                 case dtt.Received(content=content):
@@ -69,6 +77,27 @@ async def member(options: dict[str, Any]) -> None:
     async def watch(topic: dtt.Topic, keys: str) -> None:
         async for value in topic.watch(keys):
             tell(changed=[value.key, value.content is not None])
+
+    async def request_outcome(topic: dtt.Topic, peer: str) -> str:
+        try:
+            await topic.request(dtt.NodeId(peer), b"ping", PATIENCE)
+        except dtt.DttError as error:
+            return type(error).__name__
+        return "answered"
+
+    async def come_and_go(node: dtt.Node, ticket: str, times: int) -> None:
+        for turn in range(times):
+            async with node.join(dtt.Ticket(ticket), on_request=lambda request: b""):
+                await asyncio.sleep(0.05)
+            await asyncio.sleep(0.005 * (turn % 10))
+
+    async def ask_until_canceled(topic: dtt.Topic, peer: str) -> None:
+        while True:
+            tell(meanwhile=await request_outcome(topic, peer))
+
+    if options.get("tells_unserved"):
+        logging.getLogger("dtt.node").addHandler(UnservedRequests())
+        logging.getLogger("dtt.node").setLevel(logging.DEBUG)
 
     watching: list[asyncio.Task[None]] = []
     async with dtt.Node(config()) as node:
@@ -98,10 +127,21 @@ async def member(options: dict[str, Any]) -> None:
                 elif isinstance(said, dict) and "set" in said:
                     await topic.set(said["set"], said.get("content", "").encode(), stores=1, timeout=PATIENCE)
                     tell(stored=len(topic.neighbors))
-                elif isinstance(said, dict) and "neighbors" in said:
-                    while (count := len(topic.neighbors)) < said["neighbors"]:
-                        await asyncio.sleep(0.1)
-                    tell(neighbors=count)
+                elif said == "neighbors":
+                    tell(neighbors=[str(neighbor) for neighbor in topic.neighbors])
+                elif isinstance(said, dict) and "open" in said:
+                    second = await node.join(dtt.Ticket(said["open"]), on_request=lambda request: b"")
+                    tell(opened=str(second.ticket(addresses=True)))
+                elif said == "close the second":
+                    await second.close()
+                    tell(closed=True)
+                elif isinstance(said, dict) and "rejoin" in said:
+                    await come_and_go(node, said["rejoin"], said["times"])
+                    tell(rejoined=True)
+                elif isinstance(said, dict) and "ask" in said:
+                    tell(outcome=await request_outcome(second, said["ask"]))
+                elif isinstance(said, dict) and "keep asking" in said:
+                    watching.append(asyncio.create_task(ask_until_canceled(second, said["keep asking"])))
                 elif isinstance(said, dict) and "nick" in said:
                     await topic.set_nick(said["nick"])
                 elif isinstance(said, dict) and "sync" in said:
@@ -112,10 +152,7 @@ async def member(options: dict[str, Any]) -> None:
                     await topic.confirm(await topic.broadcast(said["confirm"].encode()), stores=1, timeout=PATIENCE)
                     tell(confirmed=len(topic.neighbors))
                 elif isinstance(said, dict) and "values" in said:
-                    try:
-                        tell(values=sorted(await topic.values(said["values"], timeout=PATIENCE)))
-                    except dtt.UnsupportedError:
-                        tell(values="unsupported")
+                    tell(values=sorted(await topic.values(said["values"], timeout=PATIENCE)))
                 elif isinstance(said, dict) and "delete" in said:
                     await topic.delete(said["delete"], stores=1, timeout=PATIENCE)
                     tell(deleted=True)
@@ -250,7 +287,7 @@ def both_ways(one: str, other: str, bootstrap: str, protocol: str = "v2") -> Non
 
 
 def many_payloads(one: str, other: str, bootstrap: str) -> None:
-    """They exceed every cache, so the author has to wait for its reader, with or without Haves."""
+    """They exceed every cache, so the author has to wait for its reader."""
     ann = Member(one, bootstrap=bootstrap, first=True)
     ann.ready()
     bob = Member(other, bootstrap=bootstrap)
@@ -401,7 +438,7 @@ def presence_and_requests(one: str, other: str, _: str) -> None:
 
 
 def request_to_any(one: str, other: str, _: str) -> None:
-    """A released worker, whose presence record does not say that it serves, is found beside a member without a handler."""
+    """A released worker is found beside a member without a handler."""
     worker = Member(other if one == TODAY else one, first=True, nick="worker")
     bystander = Member(other, ticket=worker.ready())
     bystander.joined()
@@ -411,6 +448,56 @@ def request_to_any(one: str, other: str, _: str) -> None:
     caller.wait("responses", lambda told: [one["response"] for one in told if "response" in one] == 5 * ["gnip"])
     for each in (caller, bystander, worker):
         each.ends()
+
+
+def idle_connection(one: str, other: str, _: str) -> None:
+    """Two leaves are no neighbors, so their connection is idle between requests.
+
+    An idle connection may be about to close, so the caller first sends a control request that keeps it open. The worker has to serve that one.
+    """
+    host = Member(one, first=True)
+    worker = Member(one, ticket=host.ready(), leaf=True, nick="worker", tells_unserved=True)
+    worker.ready()
+    caller = Member(other, ticket=host.ready(), leaf=True)
+    # A connection counts as idle 4 s after a request, and closes after about 10 s.
+    for pause in (0, 6, 10):
+        time.sleep(pause)
+        assert caller.answers_anew({"to": "worker", "request": "ping"}, "response") == "gnip"
+    assert len(caller.answers("neighbors", "neighbors")) == 1, "the leaves have become neighbors"
+    for member in (caller, worker, host):
+        member.ends()
+    assert [it for it in worker.told if "unknown kind" in it.get("unserved", "")] == []
+
+
+def rejoining_member(one: str, other: str, _: str) -> None:
+    """A request to a member that closes a topic and joins it again never blames that member's version."""
+    import dtt
+
+    # The first topic keeps the connection open, and the requests go over a second one.
+    caller = Member(one, first=True)
+    worker = Member(other, ticket=caller.ready())
+    worker.ready()
+    caller.joined()
+    (worker_id,) = caller.answers("neighbors", "neighbors")
+    ticket = caller.answers({"open": str(dtt.Ticket.create())}, "opened")
+
+    def outcome() -> str:
+        return str(caller.answers_anew({"ask": worker_id}, "outcome"))
+
+    worker.answers_anew({"open": ticket}, "opened")
+    assert outcome() == "answered"
+    worker.answers("close the second", "closed")
+    assert outcome() == "NotAMemberError"
+
+    caller.says({"keep asking": worker_id})
+    worker.answers({"rejoin": ticket, "times": 30}, "rejoined")
+    worker.answers_anew({"open": ticket}, "opened")
+    assert outcome() == "answered"
+    outcomes = {it["meanwhile"] for it in caller.told if "meanwhile" in it}
+    # A topic that closes refuses or loses the requests that have reached it.
+    assert {"answered", "NotAMemberError"} <= outcomes <= {"answered", "NotAMemberError", "BusyError", "LostError"}, outcomes
+    caller.ends()
+    worker.ends()
 
 
 def managed_topic(one: str, other: str, bootstrap: str) -> None:
@@ -489,33 +576,6 @@ def removed_writers(one: str, other: str, bootstrap: str) -> None:
             member.ends()
 
 
-def values_across(then: str, _: str) -> None:
-    """The author and the reader are leaves of a released node. No DHT tells them of anybody else.
-
-    Two rules would make today's keeper their neighbor, sooner or later. A leaf prefers a keeper as its host, so the released node has a
-    log. And a node joins the witness that ends its search, so today's keeper reaches no DHT, which keeps it from being one.
-    """
-    with tempfile.TemporaryDirectory() as folder, socket.socket(type=socket.SOCK_DGRAM) as silent_dht:
-        silent_dht.bind(("127.0.0.1", 0))
-        old = Member(then, first=True, log=f"{folder}/old")
-        ticket = old.ready()
-        early = Member(TODAY, ticket=ticket, leaf=True)
-        assert early.answers({"values": "#"}, "values") == "unsupported"
-        early.ends()
-        keeper = Member(TODAY, ticket=ticket, log=f"{folder}/log", bootstrap=f"127.0.0.1:{silent_dht.getsockname()[1]}")
-        keeper.ready()
-        # A confirmation reaches the keeper only when the released node lists it.
-        author = Member(TODAY, ticket=ticket, leaf=True, log=f"{folder}/outbox")
-        assert author.answers({"set": "a/b"}, "stored") == 1
-        author.says("from the author")
-        old.hears(["from the author"])
-        author.ends()
-        reader = Member(TODAY, ticket=ticket, leaf=True)
-        assert reader.answers({"values": "a/+"}, "values") == ["a/b"]
-        for member in (reader, keeper, old):
-            member.ends()
-
-
 #: Adds a message to a log. With "reader", it first prints the reader's next message, and commits it.
 POSITION = """
 import os, sys
@@ -553,27 +613,8 @@ def reader_position(then: str, bootstrap: str) -> None:
             assert done.stdout.strip() == expected, (version, step, done.stdout, done.stderr)
 
 
-def values_at_a_new_host(then: str, _: str) -> None:
-    """The leaves of a released node without a log exchange values with the keeper that it lists, and join that keeper."""
-    with tempfile.TemporaryDirectory() as folder:
-        old = Member(then, first=True)
-        ticket = old.ready()
-        keeper = Member(TODAY, ticket=ticket, log=f"{folder}/log")
-        keeper.ready()
-
-        author = Member(TODAY, ticket=ticket, leaf=True, log=f"{folder}/outbox")
-        author.answers({"set": "a/b"}, "stored")
-        assert author.answers({"neighbors": 2}, "neighbors") == 2
-        author.ends()
-
-        reader = Member(TODAY, ticket=ticket, leaf=True)
-        assert reader.answers({"values": "a/+"}, "values") == ["a/b"], reader.told
-        for member in (reader, keeper, old):
-            member.ends()
-
-
 def jobs(one: str, other: str, _: str) -> None:
-    """A keeper confirms the jobs of the other version, which are one more than it took as leaves in 0.1.6."""
+    """A keeper confirms the jobs of the other version."""
     with tempfile.TemporaryDirectory() as folder:
         keeper = Member(one, first=True, log=f"{folder}/log")
         ticket = keeper.ready()
@@ -608,7 +649,7 @@ def two_keepers(one: str, other: str, _: str) -> None:
 
 
 def filtered_leaf(host: str, writer: str, _: str) -> None:
-    """With `values.keys`, a program sees only those values and its own, although a released host sends all."""
+    """With `values.keys`, a program sees only those values and its own."""
     with tempfile.TemporaryDirectory() as folder:
         keeper = Member(host, first=True, log=f"{folder}/log")
         office = Member(writer, ticket=keeper.ready(), job=True)
@@ -658,21 +699,6 @@ def refreshed_key(host: str, writer: str, _: str) -> None:
             member.ends()
 
 
-def behind_a_leaf(then: str, _: str) -> None:
-    """A leaf with a host refuses today's jobs. It takes a released job and a released member, and forwards between them."""
-    leaf = Member(TODAY, first=True, job=True)
-    host = Member(TODAY, ticket=leaf.ready())
-    host.ready()
-    job = Member(then, ticket=leaf.ready(), job=True)
-    job.ready()
-    job.says("from the job")
-    host.hears(["from the job"])
-    member = Member(then, ticket=leaf.ready(), history=1)
-    member.hears(["from the job"])
-    for each in (member, job, leaf, host):
-        each.ends()
-
-
 def shared_values(one: str, other: str, _: str) -> None:
     """A keeper confirms the writes of the other version, pushes them to a watch, and gives its table to a newcomer."""
     with tempfile.TemporaryDirectory() as folder:
@@ -719,39 +745,8 @@ def shared_names(one: str, other: str, _: str) -> None:
         ann.ends()
 
 
-def managed_tickets(then: str, _: str) -> None:
-    import dtt
-
-    ticket = dtt.Ticket.managed(dtt.SecretKey.generate().id)
-    program, environment = "import dtt; dtt.Ticket(input())", {**os.environ, "PYTHONPATH": site(then)}
-    read = subprocess.run([sys.executable, "-c", program], input=str(ticket), env=environment, capture_output=True, text=True)
-    assert "its version is 3, this library knows version 2" in read.stderr, read.stderr
-
-
-def one_swarm(oldest: str, *rest: str) -> None:
-    """Each version hears a small and a large message of each other one."""
-    *newer, bootstrap = rest
-    first = Member(oldest, bootstrap=bootstrap, first=True)
-    ticket = first.ready()
-    members = [first, *(Member(version, bootstrap=bootstrap, ticket=ticket) for version in newer)]
-    for one in members:
-        one.joined()
-    wanted: dict[Member, list[str]] = {one: [] for one in members}
-    for number, author in enumerate(members):
-        messages: list[str | int] = [f"from {number}", 300_000 + number]
-        for said in messages:
-            author.says(said)
-        for one in members:
-            if one is not author:
-                wanted[one] += map(as_heard, messages)
-                one.hears(wanted[one])
-    for one in members:
-        one.ends()
-
-
-def expiring_proofs(*arguments: str) -> None:
-    """No release misses anything when the proofs with which it has subscribed to today's node expire."""
-    *releases, _ = arguments
+def expiring_proofs(then: str, _: str) -> None:
+    """The release misses nothing when the proofs with which it has subscribed to today's node expire."""
     # Not through the command `faketime`: python/tests/clocks.py says why.
     library = "/usr/$LIB/faketime/libfaketimeMT.so.1"
 
@@ -770,22 +765,17 @@ def expiring_proofs(*arguments: str) -> None:
             Path(folder, "next").replace(clock)
 
         def exchange(text: str) -> None:
-            for release, (host, guest) in pairs.items():
-                host.says({"nick": text})
-                host.says(text)
-                guest.wait("nick", lambda told: any(text in one.get("presence", ()) for one in told))
-                guest.wait("message", lambda told: any(one.get("heard") == text for one in told))
-                if shared_values in PAIRS[release]:
-                    # The guest confirms a value only after its watch has brought it.
-                    host.answers_anew({"set": text}, "stored")
+            host.says({"nick": text})
+            host.says(text)
+            guest.wait("nick", lambda told: any(text in one.get("presence", ()) for one in told))
+            guest.wait("message", lambda told: any(one.get("heard") == text for one in told))
+            # The guest confirms a value only after its watch has brought it.
+            host.answers_anew({"set": text}, "stored")
 
         set_minute(20)
-        pairs: dict[str, tuple[Member, Member]] = {}
-        for release in releases:
-            host = Member(TODAY, variables, first=True)
-            guest = Member(release, variables, ticket=host.ready(), presence=True, log=f"{folder}/{release}")
-            guest.ready()
-            pairs[release] = host, guest
+        host = Member(TODAY, variables, first=True)
+        guest = Member(then, variables, ticket=host.ready(), presence=True, log=f"{folder}/log")
+        guest.ready()
 
         # The proofs expire at minute 45, and are renewed from minute 30 on. Nodes look at both once a minute, so each of
         # the two phases lasts longer than that. Each step of the clock is within the tolerance.
@@ -797,56 +787,53 @@ def expiring_proofs(*arguments: str) -> None:
                 set_minute(minutes[number])
             time.sleep(2)
 
-        for _, guest in pairs.values():
-            guest.hears(texts)
-            events = [one["presence"][0] for one in guest.told if "presence" in one]
-            assert set(events[1:]) == {"MemberChanged"}, events
-            guest.ends()
+        guest.hears(texts)
+        events = [one["presence"][0] for one in guest.told if "presence" in one]
+        assert set(events[1:]) == {"MemberChanged"}, events
+        guest.ends()
 
 
-#: The checks of each released version against today's. What a release does as the one before is not repeated.
-PAIRS: dict[str, list[Callable[..., None]]] = {
-    "0.1.0-2": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
-    "0.1.0-3": [repair_and_history, stored, log_to_log, request_to_any],
-    "0.1.0-4": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, many_payloads],
-    "0.1.0-5": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, managed_topic, removed_writers],
-    "0.1.6": [
-        repair_and_history,
-        stored,
-        log_to_log,
-        presence_and_requests,
-        request_to_any,
-        managed_topic,
-        removed_writers,
-        shared_values,
-        shared_names,
-        jobs,
-        filtered_leaf,
-        refreshed_key,
-        many_payloads,
-    ],
-}
-RELEASES = [line.split()[0] for line in Path(__file__).with_name("releases.txt").read_text().splitlines() if not line.startswith("#")]
-PAIRS |= {release: [both_ways, two_keepers, *PAIRS["0.1.6"]] for release in RELEASES[RELEASES.index("0.1.7") :]}
-LAST = list(PAIRS)[-1]
+LAST = Path(__file__).with_name("releases.txt").read_text().splitlines()[-1].split()[0]
+#: These checks take two versions, and run in both orders.
+PAIRED: list[Callable[..., None]] = [
+    both_ways,
+    version_1,
+    tickets,
+    local_network,
+    two_keepers,
+    repair_and_history,
+    stored,
+    log,
+    log_to_log,
+    presence_and_requests,
+    request_to_any,
+    idle_connection,
+    rejoining_member,
+    managed_topic,
+    removed_writers,
+    shared_values,
+    shared_names,
+    jobs,
+    filtered_leaf,
+    refreshed_key,
+    many_payloads,
+]
+#: These take only the release.
+SINGLE: list[Callable[..., None]] = [outbox, reader_position, expiring_proofs]
+LONG_TIER = [local_network, expiring_proofs]
 
 
 def main() -> None:
     sys.path.insert(0, site(TODAY))
     import dtt
 
-    runs: list[tuple[Callable[..., None], tuple[str, ...]]] = [(one_swarm, (*PAIRS, TODAY))]
-    for then, checks in PAIRS.items():
-        runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
-    runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
-    runs += [(values_across, ("0.1.0-5",)), (values_at_a_new_host, ("0.1.0-5",)), (behind_a_leaf, ("0.1.6",))]
-    runs += [(outbox, (then,)) for then, checks in PAIRS.items() if jobs in checks]
-    runs += [(reader_position, (then,)) for then in RELEASES[RELEASES.index("0.1.6") :]]
-    runs += [(expiring_proofs, tuple(then for then in PAIRS if then != "0.1.0-2"))]
+    runs: list[tuple[Callable[..., None], tuple[str, ...]]] = []
+    runs += [(check, versions) for check in PAIRED for versions in ((LAST, TODAY), (TODAY, LAST))]
+    runs += [(check, (LAST,)) for check in SINGLE]
     chosen = sys.argv[2:]
-    if chosen in (["last"], ["earlier"]):
-        wants_last = chosen.pop() == "last"
-        runs = [(check, versions) for check, versions in runs if (set(versions) <= {LAST, TODAY}) == wants_last]
+    if chosen in (["short"], ["long"]):
+        wants_long = chosen.pop() == "long"
+        runs = [(check, versions) for check, versions in runs if (check in LONG_TIER) == wants_long]
     chosen = chosen or [check.__name__ for check, _ in runs]
     if unknown := set(chosen) - {check.__name__ for check, _ in runs}:
         sys.exit(f"there is no such check: {', '.join(sorted(unknown))}")

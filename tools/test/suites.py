@@ -61,7 +61,7 @@ LONG_TIER = [
     *("simulation/fresh", "simulation/swarms", "network", "mqtt/long", "fuzz"),
     *("rust/doctests", "rust/lab", "rust/unlocked", "conformance/rust", "c", "python/frameworks", "python/page"),
     *(f"{language}/long" for language in LANGUAGES),
-    *("released/earlier", "lint/long", "browser/build", "browser/tests", "shipped", "packages", "demo"),
+    *("released/long", "lint/long", "browser/build", "browser/tests", "shipped", "packages", "demo"),
     "install",
 ]
 GROUPS = {"basic": BASIC, "short": SHORT_TIER, "long": LONG_TIER, "all": SHORT_TIER + LONG_TIER}
@@ -326,7 +326,7 @@ def languages() -> list[Suite]:
         python(
             "mqtt/long",
             "tools/test/python mqtt_long",
-            needs=("python/environment", "released/earlier/first-bridge"),
+            needs=("python/environment", "released/last/build"),
             tools="hivemq ip javac mosquitto mvn nft openssl",
             probe=lacks_mqtt_lab,
         ),
@@ -381,24 +381,15 @@ def other_builds() -> list[Suite]:
     browser_tests = "bindings/web/tools/with-services bindings/web/tools/test"
     return [
         builds("released/last/build", "tools/test/released-python last", probe=lacks_history),
-        swarm("released/last/swarm", "tools/test/mixed last", needs=("released/last/build",)),
+        swarm("released/last/swarm", "tools/test/mixed short", needs=("released/last/build",)),
         lint(
             "lint/short",
             "tools/test/lint short",
             needs=("python/environment",),
             tools="clang-tidy clippy g++ javac shellcheck",
         ),
-        builds("released/earlier/first-bridge", "tools/test/released-python 0.1.9", probe=lacks_history),
         # It replaces the packages that the other swarm runs.
-        builds(
-            "released/earlier/build",
-            "tools/test/released-python",
-            needs=("released/last/swarm", "released/earlier/first-bridge"),
-            probe=lacks_history,
-        ),
-        swarm(
-            "released/earlier/swarm", "tools/test/mixed earlier", needs=("released/earlier/build",), tools="faketime"
-        ),
+        swarm("released/long", "tools/test/mixed long", needs=("released/last/swarm",), tools="faketime"),
         step("browser/lint", "bindings/web/tools/lint", weight=0.5, tools="node", probe=partial(missing, "npm")),
         script(
             "browser/build",

@@ -64,35 +64,13 @@ test("the manual's program runs under Vite: its development server, a build belo
   await greets(`${await around.serve(join(root, 'vite'))}chat/`);
 });
 
-test("0.1.0-5's program runs with the Vite settings that its manual asked for", async () => {
-  const released = read('tests/released/0.1.0-5/browser/docs_languages_browser_1.js').replace('60_000', PATIENCE);
+test("the last release's program runs", async () => {
+  const [version] = read('tests/released/releases.txt').trim().split('\n').at(-1).split(' ');
+  const released = read(`tests/released/${version}/browser/docs_languages_browser_1.js`).replace('60_000', PATIENCE);
   write('released.js', released.replace(/start\(.*\)/, `start(${JSON.stringify(services.options)})`));
   write('released.html', '<script type="module" src="released.js"></script>');
-  const settings = { root, logLevel: 'error', optimizeDeps: { exclude: ['dtt-web'] }, server: { host: '127.0.0.1' } };
-  const server = await (await createServer(settings)).listen();
-  await greets(`${server.resolvedUrls.local[0]}released.html`);
-  await server.close();
-});
-
-test("0.1.6's program runs, and so do its fragments about a stored key and a watch", async () => {
-  const [whole, withKey, watching] = [1, 2, 3].map((number) =>
-    read(`tests/released/0.1.6/browser/docs_languages_browser_${number}.js`)
-      .replace('60_000', PATIENCE)
-      .replace("relays: [location.origin], gateway: '/dht'", `...${JSON.stringify(services.options)}`),
-  );
-  const fragments = `import { Node, SecretKey, Ticket } from 'dtt-web';
-    const storedKey = async () => SecretKey.generate();
-    ${withKey}
-    await topic.joined({ timeout: ${PATIENCE} });
-    await topic.set('kitchen/greeting', 'hello');
-    const row = () => ({ set textContent(text) { topic.broadcast(text); } });
-    ${watching}`;
   const server = await (await createServer({ root, logLevel: 'error', server: { host: '127.0.0.1' } })).listen();
-  for (const [name, text] of Object.entries({ whole, fragments })) {
-    write(`${name}.js`, text);
-    write(`${name}.html`, `<script type="module" src="${name}.js"></script>`);
-    await greets(`${server.resolvedUrls.local[0]}${name}.html`);
-  }
+  await greets(`${server.resolvedUrls.local[0]}released.html`);
   await server.close();
 });
 

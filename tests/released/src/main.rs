@@ -1,8 +1,8 @@
-//! The Rust programs of released versions in one program, so that there is one to link.
+//! The Rust programs of the last release in one program, so that there is one to link.
 //!
-//! usage: DTT_RELEASED=VERSION/PROGRAM released ARGUMENT ...
+//! usage: DTT_RELEASED=PROGRAM released ARGUMENT ...
 //!
-//! `make lint` looks whether these names of released versions are still there:
+//! `make lint` looks whether these names of that release are still there:
 #![doc = include_str!(concat!(env!("OUT_DIR"), "/names.md"))]
 
 use std::process::{ExitCode, Termination};
