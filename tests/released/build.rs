@@ -22,7 +22,8 @@ fn programs(folder: &Path) -> String {
     let mut modules = format!("pub mod examples {{ {examples} }}\n");
     let mut names = Vec::new();
 
-    let entries = [&folder.join("bin"), folder].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+    let folders = [folder.join("bin"), folder.to_owned()];
+    let entries = folders.iter().flat_map(|folder| fs::read_dir(folder).unwrap());
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.sort();
     for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
