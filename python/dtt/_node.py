@@ -56,6 +56,7 @@ class BaseNode:
         "_key_lasts",
         "_lock",
         "_native",
+        "_start_config",
         "_subscriptions",
         "_was_closed",
     )
@@ -73,6 +74,7 @@ class BaseNode:
         config = node_config(config, options)
         self._key_lasts = config.secret_key is not None or config.dir is not None
         self._config = config if self._key_lasts else node_config(config, {"secret_key": SecretKey.generate()})
+        self._start_config = self._config
         key = self._config.secret_key
         #: None until the key in the folder has been read.
         self._id = key.id if isinstance(key, SecretKey) else None
@@ -83,7 +85,9 @@ class BaseNode:
         key. That also works while another process runs on the folder."""
         if self._id is None:
             assert self._config.dir is not None
-            self._id = _dtt.id_of_folder(path_of("dir", self._config.dir))
+            # The node starts on this folder, also if the program changes its working directory first.
+            folder, self._id = _dtt.id_of_folder(path_of("dir", self._config.dir))
+            self._start_config = node_config(self._config, {"dir": folder})
         return self._id
 
     @property
@@ -124,7 +128,7 @@ class BaseNode:
                 raise ClosedError("the node is closed")
             if self._native is None and self._call is None:
                 _logging.refresh()
-                self._call = _dtt.start_node(self._config, self._key_lasts)
+                self._call = _dtt.start_node(self._start_config, self._key_lasts)
                 _wait.end_with_worker()
             return self._call
 

@@ -12,6 +12,7 @@ mod config;
 mod diagnosis;
 mod error;
 mod event;
+mod files;
 mod gateway;
 mod ids;
 mod join_target;
@@ -50,6 +51,11 @@ mod _dtt {
     use super::diagnosis::diagnose;
     #[pymodule_export]
     use super::event::{HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, NeighborUp, Received, StateChanged};
+    #[cfg(unix)]
+    #[pymodule_export]
+    use super::files::locks::{try_lock_file, unlock_file};
+    #[pymodule_export]
+    use super::files::{TextStream, decode_text, expand_home};
     #[pymodule_export]
     use super::gateway::Gateway;
     #[pymodule_export]

@@ -38,16 +38,19 @@ pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool) -> Py
     Ok(Call::begin(spawn, |py, node| Ok(Py::new(py, Node(Engine::new(node)))?.into_any()))?)
 }
 
-/// The id of the node that runs on a folder. Creates the folder and its key if they are missing.
+/// A folder's absolute path, and the id of the node that runs on it. Creates the folder and its key if they are missing.
 #[pyfunction]
-pub(crate) fn id_of_folder(dir: PathBuf) -> Result<NodeId, Fault> {
-    Ok(NodeId(dtt_core::key_in_folder(&dir)?.public()))
+pub(crate) fn id_of_folder(dir: PathBuf) -> Result<(PathBuf, NodeId), Fault> {
+    let (folder, key) = dtt_core::key_in_folder(&dir)?;
+    Ok((folder, NodeId(key.public())))
 }
 
-/// The key in the content of a key's file.
+/// The key in the content of a key's file, and a warning if there is one.
 #[pyfunction]
-pub(crate) fn parse_key_file(content: &[u8]) -> PyResult<SecretKey> {
-    dtt_core::parse_key_file(content).map(SecretKey).map_err(pyo3::exceptions::PyValueError::new_err)
+pub(crate) fn parse_key_file(content: &[u8]) -> PyResult<(SecretKey, Option<&'static str>)> {
+    let key = dtt_core::parse_key_file(content).map_err(pyo3::exceptions::PyValueError::new_err)?;
+    let warning = dtt_core::key_warning(&key);
+    Ok((SecretKey(key), warning))
 }
 
 #[pymethods]

@@ -36,7 +36,7 @@ def one_way(reason: str) -> Callable[[Test], Test]:
 def is_held(path: Path) -> bool:
     """Whether a holder of this key or log takes jobs."""
     with contextlib.suppress(OSError, dtt.InvalidArgumentError):
-        is_key = path.stat().st_size == _key_file.KEY_BYTES
+        is_key = path.stat().st_size == 32
         subject = key_subject(path) if is_key else record.Subject.of_log(path)
         if (connection := client.connect(subject)) is not None:
             return bool(connection.ask("status")["topics"])

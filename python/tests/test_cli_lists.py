@@ -58,8 +58,21 @@ def test_the_forms_of_the_list(tmp_path: Path, text: str, encoding: str) -> None
     content = text.encode(encoding)
     devices, doubts, warnings = expected.decode(content)
     assert (devices, doubts) == ({PUMP: NAME, VALVE: None}, [])
-    assert ["Windows-1252" in it.text for it in warnings] == [True] * (encoding == "cp1252" and not text.isascii())
+    assert ["windows-1252" in it.text for it in warnings] == [True] * (encoding == "cp1252" and not text.isascii())
     assert set(granted(tmp_path, content)) == {PUMP, VALVE}
+
+
+@pytest.mark.parametrize(("name", "code_page"), [("Hélène", "cp1252"), ("Tromsø", "cp1252"), ("Двигатель", "cp1251")])
+def test_a_name_in_excels_plain_csv_is_read_with_a_warning(name: str, code_page: str) -> None:
+    devices, _, warnings = expected.decode(f"ID,Name\r\n{PUMP},{name}\r\n".encode(code_page))
+    assert devices == {PUMP: name}
+    assert [(it.number, f"read as windows-{code_page[2:]}" in it.text) for it in warnings] == [(2, True)]
+
+
+def test_a_line_in_another_encoding_costs_no_member_and_causes_a_warning() -> None:
+    content = f"ID,Name\r\n{PUMP},Süd\r\n".encode("utf-8-sig") + f"{VALVE},Küche\r\n".encode("cp1252")
+    devices, _, warnings = expected.decode(content)
+    assert (set(devices), devices[PUMP], [it.number for it in warnings]) == ({PUMP, VALVE}, "Süd", [3])
 
 
 @pytest.mark.parametrize(

@@ -30,13 +30,18 @@ def test_a_testnet_is_known_by_its_address() -> None:
     assert _configs.node(options).relays == "default"
 
 
-def test_a_tilde_is_the_home_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_tilde_is_the_home_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     options = cli.parser().parse_args(["chat", "x", "--key-file=~/key", "--save-to=~"])
     assert (options.key_file, options.save_to) == (f"{tmp_path}/key", str(tmp_path))
     (tmp_path / "~").mkdir()
-    assert cli.parser().parse_args(["chat", "x", "--save-to=~"]).save_to == "~"
+    assert cli.parser().parse_args(["chat", "x", "--save-to=./~"]).save_to == "./~"
+    with pytest.raises(SystemExit):
+        cli.parser().parse_args(["chat", "x", "--key-file=~/key"])
+    assert f"means {tmp_path}/key, but an earlier run may have used {tmp_path}/~/key" in capsys.readouterr().err
 
 
 def test_what_members_send_is_no_danger(tmp_path: Path) -> None:

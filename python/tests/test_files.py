@@ -132,7 +132,7 @@ def test_a_ticket_is_found_in_what_was_copied_with_it(tmp_path: Path) -> None:
 def test_a_key_file_that_holds_no_key_says_so(tmp_path: Path) -> None:
     path = tmp_path / "key"
     for content, told in (
-        (b"", "the file is empty; name a new file, and a key is made there"),
+        (b"", "the file is empty; restore the file, or delete it to get a new key"),
         (KEY[1:], "31 bytes are given, 32 bytes are needed, or 64 hexadecimal digits"),
         (KEY.hex()[1:].encode(), "63 bytes are given"),
     ):

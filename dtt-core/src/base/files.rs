@@ -65,35 +65,97 @@ impl LockFile {
 
 impl Drop for LockFile {
     fn drop(&mut self) {
-        // A child process may share the file. If unlocking fails, the lock ends with the last descriptor.
-        let _ = self.file.unlock();
+        // A child process may share the file.
+        unlock_file(&self.file);
     }
 }
 
-/// Locks a file exclusively. Returns false if another process has the lock, and fails if the file system has no locks.
+/// Not for programs: whether others may lock a file at the same time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sharing {
+    /// Nobody else may.
+    Exclusive,
+    /// Others may take a shared lock too.
+    Shared,
+}
+
+/// Locks a file exclusively. Returns false if somebody else has the lock, and fails if the file system has no locks.
 pub(crate) fn try_lock(file: &File) -> io::Result<bool> {
-    match file.try_lock() {
+    try_lock_file(file, Sharing::Exclusive)
+}
+
+/// Not for programs: locks a file as the engine does. NFS and `fcntl` give an exclusive lock only for a file that is open for writing.
+pub fn try_lock_file(file: &File, sharing: Sharing) -> io::Result<bool> {
+    let locked = match sharing {
+        Sharing::Exclusive => file.try_lock(),
+        Sharing::Shared => file.try_lock_shared(),
+    };
+    match locked {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),
         #[cfg(unix)]
-        Err(TryLockError::Error(_)) => try_lock_by_system_call(file),
+        Err(TryLockError::Error(_)) => fallback::try_lock(file, sharing),
         #[cfg(not(unix))]
         Err(TryLockError::Error(error)) => Err(error),
     }
 }
 
+/// Not for programs: undoes [`try_lock_file`]. If that fails, the lock ends with the file's last descriptor.
+pub fn unlock_file(file: &File) {
+    if file.unlock().is_err() {
+        #[cfg(unix)]
+        fallback::unlock(file);
+    }
+}
+
 /// Before Rust 1.98, the standard library locks no file on Android. Some file systems have only the locks of `fcntl`.
 #[cfg(unix)]
-fn try_lock_by_system_call(file: &File) -> io::Result<bool> {
-    use rustix::{fs::FlockOperation::NonBlockingLockExclusive, io::Errno};
-    let locked = match rustix::fs::flock(file, NonBlockingLockExclusive) {
-        Err(error) if error != Errno::WOULDBLOCK => rustix::fs::fcntl_lock(file, NonBlockingLockExclusive),
-        locked => locked,
+mod fallback {
+    use std::{fs::File, io, ops::Bound::Unbounded};
+
+    use redb::{StorageBackend, backends::FileBackend};
+    use rustix::{
+        fs::{FlockOperation, fcntl_lock, flock},
+        io::Errno,
     };
-    match locked {
-        Ok(()) => Ok(true),
-        Err(Errno::WOULDBLOCK | Errno::ACCESS) => Ok(false),
-        Err(error) => Err(error.into()),
+
+    use super::Sharing;
+
+    pub(super) fn try_lock(file: &File, sharing: Sharing) -> io::Result<bool> {
+        let operation = match sharing {
+            Sharing::Exclusive => FlockOperation::NonBlockingLockExclusive,
+            Sharing::Shared => FlockOperation::NonBlockingLockShared,
+        };
+        is_taken(flock(file, operation))
+            .or_else(|_| try_lock_open_file(file, sharing))
+            .or_else(|_| is_taken(fcntl_lock(file, operation)))
+    }
+
+    /// The lock of `fcntl` that belongs to the open file, as that of `flock` does. The classic one belongs to the process: it excludes no
+    /// node of that process, ends when any descriptor of the file is closed, and blocks redb's own lock of a log.
+    ///
+    /// Of our dependencies, only redb offers this call, on Linux and on Apple's systems. The lock outlives the second descriptor.
+    pub(super) fn try_lock_open_file(file: &File, sharing: Sharing) -> io::Result<bool> {
+        let backend = FileBackend::new(file.try_clone()?);
+        Ok(match sharing {
+            Sharing::Exclusive => backend.try_lock_range(Unbounded, Unbounded),
+            Sharing::Shared => backend.try_lock_shared_range(Unbounded, Unbounded),
+        }?)
+    }
+
+    /// Ends each kind of lock. The calls for the kinds that the file system lacks fail.
+    pub(super) fn unlock(file: &File) {
+        let _ = flock(file, FlockOperation::NonBlockingUnlock);
+        let _ = file.try_clone().map(|second| FileBackend::new(second).unlock_range(Unbounded, Unbounded));
+        let _ = fcntl_lock(file, FlockOperation::NonBlockingUnlock);
+    }
+
+    fn is_taken(attempt: Result<(), Errno>) -> io::Result<bool> {
+        match attempt {
+            Ok(()) => Ok(true),
+            Err(Errno::WOULDBLOCK | Errno::ACCESS) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
     }
 }
 
@@ -147,7 +209,7 @@ mod tests {
     #[test]
     fn both_ways_to_lock_a_file_exclude_each_other() {
         let path = std::env::temp_dir().join(format!("dtt-lock-{}", std::process::id()));
-        let ways = [try_lock, try_lock_by_system_call];
+        let ways = [try_lock, |file: &File| fallback::try_lock(file, Sharing::Exclusive)];
         for first in ways {
             let holder = LockFile::open(&path).unwrap();
             assert!(first(&holder.file).unwrap());
@@ -155,6 +217,23 @@ mod tests {
                 assert!(!second(&LockFile::open(&path).unwrap().file).unwrap());
             }
         }
+        std::fs::remove_file(path).unwrap();
+    }
+
+    #[test]
+    #[cfg(any(target_os = "linux", target_vendor = "apple"))]
+    fn the_lock_in_place_of_flock_excludes_the_same_process_until_it_is_undone() {
+        let path = std::env::temp_dir().join(format!("dtt-open-file-lock-{}", std::process::id()));
+        let try_lock = |lock: &LockFile| fallback::try_lock_open_file(&lock.file, Sharing::Exclusive).unwrap();
+        let holder = LockFile::open(&path).unwrap();
+        assert!(try_lock(&holder));
+        // The first attempt's descriptor is closed before the second one.
+        for _ in 0..2 {
+            assert!(!try_lock(&LockFile::open(&path).unwrap()));
+        }
+
+        fallback::unlock(&holder.file);
+        assert!(try_lock(&LockFile::open(&path).unwrap()));
         std::fs::remove_file(path).unwrap();
     }
 }

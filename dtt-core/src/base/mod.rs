@@ -18,6 +18,7 @@ pub(crate) mod connection;
 pub(crate) mod error;
 #[cfg(feature = "net")]
 pub(crate) mod files;
+pub(crate) mod home;
 pub(crate) mod ids;
 #[cfg(feature = "net")]
 pub(crate) mod mode;
@@ -49,6 +50,8 @@ pub(crate) mod sync_report;
 #[cfg(feature = "net")]
 #[cfg_attr(target_family = "wasm", path = "page/task.rs")]
 pub(crate) mod task;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod text;
 pub(crate) mod ticket_error;
 #[cfg(feature = "net")]
 pub(crate) mod time;

@@ -25,20 +25,28 @@ pub fn parse_key_file(content: &[u8]) -> Result<SecretKey, String> {
     Ok(SecretKey::from_bytes(&bytes))
 }
 
-/// Takes the digits as an editor saves them: with a line end, a byte order mark, or in UTF-16.
-fn from_digits(content: &[u8]) -> Option<[u8; KEY_BYTES]> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, odd) = rest.as_chunks();
-        let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
-        text.ok().filter(|_| odd.is_empty())
-    };
-    let text = Zeroizing::new(match content {
-        [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xFE, 0xFF, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        [0xEF, 0xBB, 0xBF, rest @ ..] | rest => str::from_utf8(rest).ok()?.to_owned(),
-    });
+/// Not for programs: a warning, if a key from a file cannot be a random one. Such a key still works, since a node may have had it for long.
+pub fn key_warning(key: &SecretKey) -> Option<&'static str> {
+    let bytes = Zeroizing::new(key.to_bytes());
+    let different = (0..=u8::MAX).filter(|byte| bytes.contains(byte)).count();
+    // Fewer than one random key in a billion is ASCII, or has so few different bytes.
+    let is_placeholder = bytes.is_ascii() || different <= KEY_BYTES / 2;
+    is_placeholder.then_some("the key looks like a placeholder, so others may be able to guess it")
+}
 
+/// Takes the digits however an editor has saved them.
+#[cfg(not(target_family = "wasm"))]
+fn from_digits(content: &[u8]) -> Option<[u8; KEY_BYTES]> {
+    use crate::base::text::{Unmarked, decode_text};
+
+    let text = Zeroizing::new(decode_text(content, Unmarked::Utf8).text);
     data_encoding::HEXLOWER_PERMISSIVE.decode(text.trim().as_bytes()).ok()?.try_into().ok()
+}
+
+/// A page has no files, so its build has no decoder for their text.
+#[cfg(target_family = "wasm")]
+fn from_digits(_: &[u8]) -> Option<[u8; KEY_BYTES]> {
+    None
 }
 
 #[cfg(test)]
@@ -59,6 +67,16 @@ mod tests {
         for content in contents {
             assert_eq!(parse_key_file(&content).unwrap().to_bytes(), [0xAB; KEY_BYTES]);
         }
+    }
+
+    #[test]
+    fn a_key_that_cannot_be_random_gets_a_warning() {
+        let with_different = |count: usize| std::array::from_fn(|place| 0x80 + (place % count) as u8);
+        let is_warned_of = |bytes: [u8; KEY_BYTES]| key_warning(&SecretKey::from_bytes(&bytes)).is_some();
+        assert!(is_warned_of([0xFF; KEY_BYTES]));
+        assert!(is_warned_of(*b"put-your-own-secret-key-here-123"));
+        assert!(is_warned_of(with_different(16)));
+        assert!(!is_warned_of(with_different(17)));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use super::{
     settings::settings,
     table::{Limits, number_before, parse_size, parse_time},
 };
+use crate::base::{error::Result, home::expand_home};
 
 /// A hundred years are forever.
 const MAX_KEEP: Duration = Duration::from_secs(36_500 * 24 * 3600);
@@ -123,9 +124,10 @@ impl LogConfig {
         }
     }
 
-    /// The same log for a node with this folder. An absolute path stays.
-    pub(crate) fn within(&self, folder: &Path) -> Self {
-        Self { path: self.path.as_ref().map(|path| folder.join(path)), ..self.clone() }
+    /// The same log for a node with this folder, which is empty if the node has none. Only a relative path lies in the folder.
+    pub(crate) fn within(&self, folder: &Path) -> Result<Self> {
+        let path = self.path.as_deref().map(|path| expand_home("log.path", path, folder)).transpose()?;
+        Ok(Self { path: path.map(|path| folder.join(path)), ..self.clone() })
     }
 
     pub(crate) fn with_limits(&self, keep: Duration, size: usize) -> Self {

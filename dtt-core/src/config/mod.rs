@@ -24,7 +24,7 @@ pub use bootstrap::{BootstrapConfig, BootstrapConfigBuilder};
 pub(crate) use delivery::MAX_PAYLOAD;
 pub use delivery::{DeliveryConfig, DeliveryConfigBuilder, SlowMembers};
 pub use dht::{DhtConfig, DhtConfigBuilder};
-pub use key_file::parse_key_file;
+pub use key_file::{key_warning, parse_key_file};
 pub use log::{LogConfig, LogConfigBuilder};
 pub(crate) use log::{ambiguous_argument, ambiguous_limit};
 pub use merge::{

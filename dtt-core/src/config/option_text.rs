@@ -1,7 +1,10 @@
 //! Parses several options as people write them. `docs/options.md` has the syntax.
 
 use super::table::{DEFAULT, Kind, Limits, Row, WORDS};
-use crate::base::error::{Error, Result, shown};
+use crate::base::{
+    error::{Error, Result, shown},
+    home::expand_home,
+};
 
 const LINE_ENDS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 /// Opening and closing quotes. Word processors substitute the curly ones.
@@ -217,10 +220,6 @@ fn path(row: &Row, item: &Item<'_>) -> Result<String> {
     if !item.is_quoted && WORDS.iter().any(|word| word.eq_ignore_ascii_case(item.text)) {
         return Ok(DEFAULT.to_owned());
     }
-    let in_home = item.text.strip_prefix('~').filter(|rest| rest.chars().next().is_none_or(std::path::is_separator));
-    let Some(rest) = in_home else { return Ok(item.text.to_owned()) };
-    match std::env::home_dir().as_deref().and_then(|home| home.to_str()) {
-        Some(home) => Ok(format!("{home}{rest}")),
-        None => Err(Error::argument(row.key, "~ is given, but the user's home directory is unknown or not UTF-8")),
-    }
+    let expanded = expand_home(row.key, item.text.as_ref(), "".as_ref())?.into_os_string().into_string();
+    expanded.map_err(|_| Error::argument(row.key, "~ is given, but the user's home directory is not UTF-8"))
 }

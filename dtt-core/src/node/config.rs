@@ -3,7 +3,7 @@ use std::{fmt, net::SocketAddr, path::PathBuf, time::Duration};
 use iroh::{RelayMode, SecretKey};
 
 use crate::{
-    base::{error::Result, redaction::redact_tokens},
+    base::{error::Result, home::expand_option, redaction::redact_tokens},
     config::{
         TopicConfig,
         settings::settings,
@@ -182,6 +182,12 @@ impl NodeConfig {
         NodeConfigBuilder { inner: self }
     }
 
+    /// The same options with the home folder in place of a `~` in `state_dir`.
+    pub(super) fn with_expanded_state_dir(self) -> Result<Self> {
+        let state_dir = expand_option("state_dir", self.state_dir())?;
+        Ok(self.into_builder().state_dir(state_dir).build())
+    }
+
     pub(super) fn relay_access(&self) -> Result<RelayAccess> {
         let list = match self.relays() {
             Relays::Default => RelayMode::Default.relay_map().urls(),
@@ -190,7 +196,7 @@ impl NodeConfig {
                 urls.iter().map(|url| crate::config::parse::relay_url(url)).collect::<Result<_>>()?
             }
         };
-        Ok(RelayAccess::new(list, self.proxy().as_deref(), self.ca_file().clone()))
+        Ok(RelayAccess::new(list, self.proxy().as_deref(), expand_option("ca_file", self.ca_file())?))
     }
 }
 

@@ -10,17 +10,23 @@ use std::{
 
 use iroh::SecretKey;
 
-use super::{closing, config::NodeConfig, key_file::load_key_file, timers};
+use super::{
+    closing,
+    config::NodeConfig,
+    key_file::{load_key_file, read_key_file},
+    timers,
+};
 use crate::{
     base::{
         error::{Error, LOG_IS_LOCKED, Result},
         files::{self, LockFile},
+        home::expand_home,
         platform::HAS_FILES,
         sync::Unpoisoned,
         task,
         time::{Instant, sleep},
     },
-    config::TopicConfig,
+    config::key_warning,
 };
 
 /// These two names are also those of `dtt keep --dir`.
@@ -77,9 +83,9 @@ impl Folder {
         Ok(Some(folder))
     }
 
-    /// Puts a relative `log.path` into the folder.
-    pub(super) fn place_log(&self, config: TopicConfig) -> TopicConfig {
-        config.to_builder().log(config.log().within(&self.path)).build()
+    /// Where a relative `log.path` lies.
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Fails at once if another node has the folder.
@@ -101,8 +107,12 @@ impl Folder {
     }
 
     fn lock_now(&self) -> Result<()> {
-        let failed = |error| problem(&self.path, error);
-        let own = LockFile::open(&self.path.join(LOCK)).map_err(failed)?;
+        // The folder may have been deleted during a suspension, as a phone does with a cache.
+        create(&self.path)?;
+
+        let path = self.path.join(LOCK);
+        let failed = |error| problem(&path, error);
+        let own = LockFile::open(&path).map_err(failed)?;
         if !files::try_lock(&own.file).map_err(failed)? {
             return Err(self.in_use());
         }
@@ -116,13 +126,16 @@ impl Folder {
     }
 
     /// The command locks the key's file instead of the folder, except on Windows. `None` if there is no such file, or if it cannot be
-    /// locked, as on NFS.
+    /// locked.
     fn lock_key(&self) -> Result<Option<LockFile>> {
         if !cfg!(unix) {
             return Ok(None);
         }
 
-        let Ok(key) = File::open(self.path.join(KEY)).map(LockFile::of) else { return Ok(None) };
+        // Nothing is written, but NFS and `fcntl` lock only a file that is open for writing.
+        let path = self.path.join(KEY);
+        let opened = File::options().read(true).write(true).open(&path).or_else(|_| File::open(&path));
+        let Ok(key) = opened.map(LockFile::of) else { return Ok(None) };
         match files::try_lock(&key.file) {
             Ok(true) => Ok(Some(key)),
             Ok(false) => Err(self.in_use()),
@@ -132,9 +145,20 @@ impl Folder {
 
     /// The folder has to be locked. A key's file that this call creates is locked too.
     fn load_key(&self) -> Result<SecretKey> {
-        let key = load_key(&self.path)?;
-        if let Lock::Held { key: locked @ None, .. } = &mut *self.lock.lock().unpoisoned() {
+        let path = self.path.join(KEY);
+        let mut lock = self.lock.lock().unpoisoned();
+        let loaded = match &*lock {
+            // On SMB, a locked file can only be read through the descriptor that has the lock.
+            Lock::Held { key: Some(locked), .. } => read_key_file(&locked.file),
+            _ => load_key_file(&path),
+        };
+        let key = loaded.map_err(|error| problem(&path, error))?;
+
+        if let Lock::Held { key: locked @ None, .. } = &mut *lock {
             *locked = self.lock_key()?;
+        }
+        if let Some(warning) = key_warning(&key) {
+            tracing::warn!(target: "dtt::node", "dir: {}: {warning}", path.display());
         }
         Ok(key)
     }
@@ -152,19 +176,18 @@ async fn await_ports(addresses: &[SocketAddr]) {
     }
 }
 
-/// Not for programs: the key that a node with this `dir` will have. It creates the folder and the key if they are missing, and locks
-/// nothing. Blocks.
-pub fn key_in_folder(dir: &Path) -> Result<SecretKey> {
-    load_key(&create(dir)?)
-}
-
-fn load_key(folder: &Path) -> Result<SecretKey> {
+/// Not for programs: the absolute path of this `dir`, and the key that a node with it will have. It creates the folder and the key if they
+/// are missing, and locks nothing. Blocks.
+pub fn key_in_folder(dir: &Path) -> Result<(PathBuf, SecretKey)> {
+    let folder = create(dir)?;
     let path = folder.join(KEY);
-    load_key_file(&path).map_err(|error| problem(&path, error))
+    let key = load_key_file(&path).map_err(|error| problem(&path, error))?;
+    Ok((folder, key))
 }
 
 /// Returns the absolute path. Blocks.
 fn create(given: &Path) -> Result<PathBuf> {
+    let given = &expand_home("dir", given, Path::new(""))?;
     let create = || {
         let path = std::path::absolute(given)?;
         let mut builder = DirBuilder::new();

@@ -26,9 +26,14 @@ pub(super) fn load_key_file(path: &Path) -> io::Result<SecretKey> {
 }
 
 fn read(path: &Path) -> io::Result<SecretKey> {
+    read_key_file(&File::open(path)?)
+}
+
+/// Reads a file that has just been opened.
+pub(super) fn read_key_file(file: &File) -> io::Result<SecretKey> {
     let damaged = |problem: String| io::Error::new(ErrorKind::InvalidData, problem);
     let mut content = Zeroizing::new(Vec::new());
-    File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut content)?;
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut content)?;
 
     if content.len() as u64 > MAX_FILE_BYTES {
         return Err(damaged(format!("more than {MAX_FILE_BYTES} bytes are given, 32 bytes are needed")));

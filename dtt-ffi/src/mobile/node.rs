@@ -12,7 +12,7 @@ use std::{
     task::{Context, Waker},
 };
 
-use dtt_core::{JoinOptions, Node, Topic, wire::v2::TopicKeys};
+use dtt_core::{JoinOptions, Node, Topic, expand_home, wire::v2::TopicKeys};
 use dtt_embed::{Foreign, Unpoisoned, runtime, signals::Mask};
 use zeroize::Zeroizing;
 
@@ -91,7 +91,7 @@ impl RawNode {
                 node: key.map(|key| key.public().into()),
                 joining: None,
                 sockets: built.bind_addresses().to_vec(),
-                dir: built.dir().clone(),
+                dir: built.dir().as_deref().map(|dir| expand_home("dir", dir, "".as_ref())).transpose()?,
                 log: None,
             };
             let node = claim.open(Box::pin(Node::spawn(built))).await?;
@@ -285,7 +285,10 @@ impl RawNode {
         let node = self.node.get()?;
         let rotation = options.rotation.take().map(|rotation| Foreign::new(rotation, Mask::current()));
         let log = log_path(options.config.as_ref()).or_else(|| self.default_log.clone());
-        let log = log.map(|path| self.dir.clone().unwrap_or_default().join(path));
+        let folder = self.dir.clone().unwrap_or_default();
+        // The join itself reports a `~` that cannot be expanded.
+        let log = log.and_then(|path| expand_home("log.path", path.as_ref(), &folder).ok());
+        let log = log.map(|path| folder.join(path));
         let claim = Claim {
             node: Some(self.id()),
             joining: Some(std::ptr::from_ref(self).addr()),

@@ -88,6 +88,13 @@ fn node_keys(bytes: &[u8]) {
         let digits = hex(&key.to_bytes());
         assert_eq!(dtt_core::parse_key_file(digits.as_bytes()).expect("digits parse").to_bytes(), key.to_bytes());
     }
+    let guessed = dtt_core::decode_text(bytes, dtt_core::Unmarked::Guessed);
+    if let Ok(text) = str::from_utf8(bytes) {
+        assert_eq!(guessed.text, text.strip_prefix('\u{feff}').unwrap_or(text));
+    }
+    let mut stream = dtt_core::TextStream::default();
+    let streamed = String::from_iter(bytes.chunks(3).chain([&[][..]]).map(|piece| stream.decode(piece)));
+    assert_eq!(streamed, dtt_core::decode_text(bytes, dtt_core::Unmarked::Utf8).text);
     let id = parse::endpoint_id(bytes);
     assert_eq!(id.is_ok(), array.is_some_and(|array| VerifyingKey::from_bytes(array).is_ok()));
     match id {

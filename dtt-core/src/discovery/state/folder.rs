@@ -147,8 +147,9 @@ impl Drop for Folder {
 
 /// The file that shows to others that the folder is in use.
 fn lock(path: &Path) -> Result<LockFile, String> {
-    let create = || fs::create_dir_all(path).and_then(|()| LockFile::open(&path.join("lock")));
-    let lock = create().map_err(|error| error.to_string())?;
+    fs::create_dir_all(path).map_err(|error| error.to_string())?;
+    let file = path.join("lock");
+    let lock = LockFile::open(&file).map_err(|error| format!("{}: {error}", file.display()))?;
     match files::try_lock(&lock.file) {
         Ok(false) => Err("another node uses it".to_owned()),
         // Some file systems know no locks.

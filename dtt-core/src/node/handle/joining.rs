@@ -1,6 +1,6 @@
 //! How a node joins topics.
 
-use std::{any::Any, sync::Arc};
+use std::{any::Any, path::Path, sync::Arc};
 
 use ed25519_dalek::SigningKey;
 use tracing::Instrument;
@@ -9,6 +9,7 @@ use super::Node;
 use crate::{
     base::{
         error::{Error, Result},
+        home::expand_home,
         sync::Unpoisoned,
         time::{Instant, sleep, timeout},
     },
@@ -18,6 +19,7 @@ use crate::{
     events::Keep,
     node::{join_options::JoinOptions, platform, stretch::stretch, timers},
     peers::StreamAuth,
+    store::disk,
     topic::{Closer, NodeServices, Parts, Topic, Version, WeakTopic},
     wire::{
         TopicId, TopicKeys,
@@ -38,12 +40,12 @@ impl Node {
     /// which [`Node::join_ticket`] avoids.
     ///
     /// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
-    /// the first call. Closing one handle closes them all.
+    /// the first call. Closing one handle closes them all. If that join names a log, it has to be the open topic's.
     ///
     /// # Errors
     ///
-    /// - `InvalidArgument`: an option is invalid, the topic is open with another rotation or `log.reader`, or the log
-    ///   cannot be opened, as when another process has it ([`Error::is_log_locked`]).
+    /// - `InvalidArgument`: an option is invalid, the topic is open with another rotation, log or `log.reader`, or the
+    ///   log cannot be opened, as when another process has it ([`Error::is_log_locked`]).
     /// - `Timeout`: no neighbor came within the timeout.
     /// - `System`: no thread can be started, or the stored access list of a managed topic is unusable.
     /// - `Closed`: the node is closed.
@@ -180,6 +182,9 @@ impl Node {
     ) -> Result<Topic> {
         let inner = &self.inner;
         let mut access_sources = options.access.clone();
+        for folder in &mut access_sources.folders {
+            *folder = expand_home("access_dir", folder, Path::new(""))?;
+        }
         access_sources.folders.extend(inner.config.state_dir().clone());
         // A rotation of the application may block the topic that closes. Its log is awaited without a limit when it is opened.
         let _ = timeout(inner.config.close_timeout(), inner.closer.topic_closed(keys.topic_id())).await;
@@ -195,6 +200,7 @@ impl Node {
         let mut open = list.iter().filter_map(WeakTopic::upgrade).filter(|topic| !topic.is_closing()).peekable();
         let is_open = open.peek().is_some();
         if let Some(topic) = open.find(|topic| topic.keys().same(&*keys)).and_then(|topic| topic.another()) {
+            ensure_same_log(&topic, &config)?;
             topic.ensure_reader(&config)?;
             return Ok(topic);
         }
@@ -289,9 +295,28 @@ impl Node {
         let config = self.inner.config.limit_neighbors(options.options.clone().over(config));
         config.check_role()?;
         platform::check_topic(&config)?;
-        Ok(match &self.inner.folder {
-            Some(folder) => folder.place_log(config),
-            None => config,
-        })
+        let folder = self.inner.folder.as_ref().map_or(Path::new(""), |folder| folder.path());
+        Ok(config.to_builder().log(config.log().within(folder)?).build())
     }
+}
+
+/// Refuses a further join that names another log. Its caller would take its messages for stored in that file.
+fn ensure_same_log(topic: &Topic, config: &TopicConfig) -> Result<()> {
+    let Some(given) = config.log().path().as_deref().filter(|_| topic.protocol() == Protocol::V2) else {
+        return Ok(());
+    };
+    let open = match topic.log_path() {
+        Some(open) if is_same_file(given, open) => return Ok(()),
+        Some(open) => format!("with the log {}", open.display()),
+        None => "without a log".to_owned(),
+    };
+    let remedy = "give each join of the topic the same log, or close the topic first";
+    Err(Error::argument("log.path", format!("{} is given, but the topic is open {open}; {remedy}", given.display())))
+}
+
+/// The paths count too, since the open log's file may have been deleted.
+fn is_same_file(given: &Path, open: &Path) -> bool {
+    let identity = |path| disk::identity(path).ok().flatten();
+    let is_same_path = std::path::absolute(given).is_ok_and(|given| given == open);
+    is_same_path || identity(given).is_some_and(|given| Some(given) == identity(open))
 }

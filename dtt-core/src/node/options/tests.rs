@@ -278,7 +278,7 @@ fn parsed(text: &str) -> Result<Options> {
 
 #[test]
 fn options_are_read_as_people_type_them() {
-    let home = format!("{}/Log", std::env::home_dir().unwrap().display());
+    let home = std::env::home_dir().unwrap().join("Log").display().to_string();
     for (line, key, value) in [
         ("Relays = Disabled", "relays", "disabled"),
         ("relays = none, # no relay", "relays", "disabled"),

@@ -53,7 +53,8 @@ fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>
     if !files::try_lock(&file)? {
         return Ok(None);
     }
-    // The lock of a range follows where the standard library has locks. Elsewhere unlocking fails, and this lock stays in its place.
+    // The lock of a range follows where the standard library has locks. Elsewhere unlocking fails, and this lock stays: in that lock's
+    // place, or as the same lock.
     let _ = file.unlock();
     // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
     #[cfg(unix)]
@@ -136,7 +137,7 @@ pub(super) fn read_content(
         Err(error) => error,
     };
 
-    let file = open_existing(path).or(Err(error))?;
+    let file = open_existing(path).map_err(|_| naming(path, error))?;
     let mut bytes = vec![0; file.len()? as usize];
     let unreadable = sectors::read(&file, 0, &mut bytes, check_disk)?;
     let is_whole = unreadable.is_empty() || sectors::read_after_pauses(&file, 0, &mut bytes);
@@ -260,7 +261,16 @@ pub(crate) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     if let Some(host) = simulated() {
         return Ok(Box::new(OpenFile::simulated(host, path)?));
     }
-    Ok(Box::new(OpenFile::new(create(path)?)?))
+    let file = create(path).map_err(|error| naming(path, error))?;
+    Ok(Box::new(OpenFile::new(file)?))
+}
+
+/// A log's errors name its database. But a file beside the database may have another owner, as after one run as root.
+fn naming(path: &Path, error: io::Error) -> io::Error {
+    match error.kind() {
+        kind @ io::ErrorKind::PermissionDenied => io::Error::new(kind, format!("{}: {error}", path.display())),
+        _ => error,
+    }
 }
 
 /// The same, and the file's name survives a loss of power.

@@ -11,6 +11,7 @@ use super::topic_log::Log;
 use crate::{
     base::{
         error::{self, Error},
+        home::expand_home,
         platform, random,
         sync::Unpoisoned,
         task,
@@ -35,10 +36,10 @@ static TURNS: Mutex<WeakMap<(usize, PathBuf), Mutex<()>>> = Mutex::new(WeakMap::
 
 /// Writes the copy, and puts it in place of the file at `path`. If the caller stops waiting, the copy is abandoned.
 pub(crate) async fn backup(log: &Arc<Log>, path: &Path) -> error::Result<()> {
+    let path = expand_home("path", path, Path::new(""))?;
     log.flush().await?;
 
     let log = log.clone();
-    let path = path.to_owned();
     let canceled = CancellationToken::new();
     let _cancels = canceled.clone().drop_guard();
 

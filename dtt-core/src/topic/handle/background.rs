@@ -24,6 +24,11 @@ impl Topic {
         self.inner.outbound.features()?.delivery.log.as_ref()
     }
 
+    /// The absolute path of the topic's log.
+    pub(crate) fn log_path(&self) -> Option<&std::path::Path> {
+        self.own_log().map(|log| log.path())
+    }
+
     /// Lets the last broadcasts leave before a suspension.
     pub(crate) async fn hand_over_drafts(&self) {
         if let Some(features) = self.inner.outbound.features() {

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import codecs
 from collections.abc import Iterator
 
-from dtt.cli._shared import _files, _system
+from dtt import _dtt
+from dtt.cli._shared import _system
 
 _SIZE = 1 << 16
 
@@ -43,15 +43,8 @@ def lines(file: int, limit: int) -> Iterator[str | ValueError]:
 
 def _decoded(file: int) -> Iterator[str]:
     """The pieces of a text, whichever program has saved it. What cannot be read as text becomes U+FFFD."""
-    read, beginning, is_open = _system.reader(file), b"", True
-    # A pipe may bring the first bytes one by one.
-    while is_open and any(mark != beginning and mark.startswith(beginning) for mark in _files.MARKS):
-        data = read(_SIZE)
-        beginning, is_open = beginning + data, bool(data)
-    encoding, mark = _files.encoding(beginning)
-    decoder = codecs.getincrementaldecoder(encoding)("replace")
-    yield decoder.decode(beginning[mark:], not is_open)
-    while is_open:
-        data = read(_SIZE)
-        is_open = bool(data)
-        yield decoder.decode(data, not is_open)
+    read = _system.reader(file)
+    stream = _dtt.TextStream()
+    while data := read(_SIZE):
+        yield stream.decode(data)
+    yield stream.decode(b"")

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterator
 
 import dtt
+from dtt import _dtt
 from dtt.cli._shared import _files, _notices, _streams, _system
 from dtt.cli._shared._printable import printable
 
@@ -55,7 +56,7 @@ def lines(limit: int) -> Iterator[list[bytes]]:
         # A pipe may bring the first bytes one by one.
         if len(beginning) < 2:
             beginning += data[:2]
-            if _files.encoding(beginning)[0].startswith("utf-16"):
+            if _dtt.decode_text(beginning)[1].startswith("UTF-16"):
                 _notices.tell("--lines: the input is UTF-16, so its lines arrive garbled; convert it to UTF-8")
         *complete, rest = (rest + data).split(b"\n")
         fit = next((place for place, line in enumerate(complete) if len(line) > limit), len(complete))

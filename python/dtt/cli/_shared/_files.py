@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import os
 import re
@@ -12,9 +11,7 @@ import uuid
 from collections.abc import Generator
 from pathlib import Path
 
-#: The marks that editors put at the beginning of a text, each with the encoding that it stands for.
-MARKS = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
-
+from dtt import _dtt
 
 #: The beginning of a ticket, with as many characters as every ticket has, and whatever follows of it.
 A_TICKET = re.compile("dtt[a-z2-7]{63,}", re.IGNORECASE)
@@ -23,28 +20,17 @@ A_TICKET = re.compile("dtt[a-z2-7]{63,}", re.IGNORECASE)
 _A_TOKEN = re.compile(r'(?<=token=)[^&"\s]+', re.IGNORECASE)
 
 
-def encoding(beginning: bytes) -> tuple[str, int]:
-    """The encoding of a text that begins like this, and how many bytes its mark has."""
-    return next(((name, len(mark)) for mark, name in MARKS.items() if beginning.startswith(mark)), ("utf-8", 0))
-
-
 def text(content: bytes) -> str | None:
     """The text of a file as an editor shows it, whichever program has saved it. None if it is not a text."""
-    name, mark = encoding(content)
-    try:
-        decoded = content[mark:].decode(name)
-    except UnicodeDecodeError:
+    decoded, _, has_invalid_bytes = _dtt.decode_text(content)
+    if has_invalid_bytes:
         return None
     return decoded.replace("\r\n", "\n").replace("\r", "\n").rstrip("\n")
 
 
 def displayed(content: bytes) -> str:
     """Any bytes as text, without the byte order mark and the line ends of Windows."""
-    name, mark = encoding(content)
-    try:
-        decoded = content[mark:].decode(name)
-    except UnicodeDecodeError:
-        decoded = content.decode(errors="replace")
+    decoded, _, _ = _dtt.decode_text(content)
     return decoded.replace("\r\n", "\n")
 
 

@@ -13,9 +13,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, cast
 
 import dtt
-from dtt.cli._shared import _files, _formula_errors, _ids, _options
+from dtt import _dtt
+from dtt.cli._shared import _formula_errors, _ids, _options
 
 ROLES = ("owner", "admin", "writer", "reader", "removed")
+
+_LINE_END = re.compile(r"\r\n|[\r\n]")
 
 #: So many rows after the title row show which columns have ids.
 _SAMPLE_ROWS = 100
@@ -103,35 +106,33 @@ class _Columns:
 
 def decode(content: bytes) -> MemberList:
     """Reads a file. Raises ValueError if the file is no text."""
-    encoding, mark = _files.encoding(content)
-    if encoding != "utf-8":
-        if (text := _files.text(content)) is None:
-            raise ValueError("the file begins as UTF-16 text, but is damaged")
-        return read(text)
-    if b"\0" in content:
+    text, encoding, has_invalid_bytes = _dtt.decode_text(content, guess=True)
+    is_utf_16 = encoding.startswith("UTF-16")
+    if is_utf_16 and has_invalid_bytes:
+        raise ValueError("the file begins as UTF-16 text, but is damaged")
+    if not is_utf_16 and "\0" in text:
         raise ValueError("the file is neither UTF-8 nor UTF-16 text; save it as CSV in UTF-8")
 
-    # A script may have appended lines in UTF-8 to Excel's plain CSV.
-    lines: list[str] = []
-    guessed: list[int] = []
-    for number, line in enumerate(content[mark:].splitlines(), 1):
-        try:
-            lines.append(line.decode())
-        except UnicodeDecodeError:
-            lines.append(line.decode("cp1252", errors="replace"))
-            guessed.append(number)
-
-    found = read("\n".join(lines))
-    if guessed:
-        remedy = "if a name looks wrong, save the file in UTF-8"
-        found.warnings.append(Line(guessed[0], f"the text is not UTF-8, so it is read as Windows-1252; {remedy}"))
+    found = read(text)
+    remedy = "if a name looks wrong, save the file in UTF-8"
+    if not encoding.startswith("UTF-"):
+        problem = f"the text is not UTF-8, so it is read as {encoding}; {remedy}"
+        found.warnings.append(Line(_first_line_with(r"[^\0-\x7f]", text), problem))
+    elif has_invalid_bytes:
+        problem = f"the file begins as UTF-8 text, but this line is not UTF-8; {remedy}"
+        found.warnings.append(Line(_first_line_with("\ufffd", text), problem))
     return found
+
+
+def _first_line_with(pattern: str, text: str) -> int:
+    before = re.split(pattern, text, maxsplit=1)[0]
+    return len(_LINE_END.findall(before)) + 1
 
 
 def read(text: str, is_argument: bool = False) -> MemberList:
     found = MemberList()
     # Old Windows programs end a text with Ctrl-Z.
-    numbered = enumerate(re.split(r"\r\n|[\r\n]", text.replace("\x1a", " ")), 1)
+    numbered = enumerate(_LINE_END.split(text.replace("\x1a", " ")), 1)
     lines = [Line(number, line) for number, line in numbered if not _is_empty(line)]
     content = [line for line in lines if not _is_comment(line.text)]
 

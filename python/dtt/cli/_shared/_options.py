@@ -110,9 +110,12 @@ def section(parser: argparse.ArgumentParser, title: str) -> Any:
 def file(text: str) -> str:
     """A path. ``-`` is the standard input, and shells leave the ``~`` in ``--key-file=~/key`` to the program."""
     warn_of_variable(text)
-    if os.path.lexists(text):
-        return text
-    return _system.STDIN if text == "-" else os.path.expanduser(text)
+    if text == "-" and not os.path.lexists(text):
+        return _system.STDIN
+    try:
+        return _dtt.expand_home(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def warn_of_variable(path: str) -> None:

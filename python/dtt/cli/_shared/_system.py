@@ -98,6 +98,8 @@ else:
     import fcntl
     import shlex
 
+    from dtt import _dtt
+
     ENDS = (signal.SIGTERM, signal.SIGHUP)
 
     def on_signal(loop: asyncio.AbstractEventLoop, number: int, then: Callable[[int], None]) -> None:
@@ -111,18 +113,12 @@ else:
         return Path(given if os.path.isabs(given) else ".local/state") / "dtt"
 
     def lock(descriptor: int) -> bool:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
-        return True
+        return _dtt.try_lock_file(descriptor)
 
     def is_locked(descriptor: int) -> bool:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not _dtt.try_lock_file(descriptor, shared=True):
             return True
-        fcntl.flock(descriptor, fcntl.LOCK_UN)
+        _dtt.unlock_file(descriptor)
         return False
 
     def file_name(name: str) -> str:

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import BinaryIO
 
 import dtt
 from dtt.cli._shared import _files, _state, _streams, _system
@@ -119,7 +120,8 @@ def find(subject: Subject) -> Contact | None:
     if is_held:
         raise Unreachable(
             f"another process uses this {subject.kind}, and its control socket cannot be found; "
-            "run this command as its user or as root, and in its container"
+            "if it is a dtt command, run this one as its user or as root, and in its container; "
+            "a program with the option dir has no such socket, and has to end first"
         )
     return None
 
@@ -208,12 +210,20 @@ def lock_key(subject: Subject, resources: contextlib.ExitStack) -> None:
     if (path := subject.key_file()) is None:
         return
     try:
-        is_own = _system.lock(resources.enter_context(path.open("rb")).fileno())
+        is_own = _system.lock(resources.enter_context(_open_for_locking(path)).fileno())
     except OSError:
-        # NFS locks only files that are open for writing. The record's lock remains.
+        # The record's lock remains.
         return
     if not is_own:
         raise Busy("another process uses this key")
+
+
+def _open_for_locking(key: Path) -> BinaryIO:
+    """Nothing is written, but NFS and fcntl lock only a file that is open for writing."""
+    try:
+        return key.open("r+b")
+    except OSError:
+        return key.open("rb")
 
 
 class Claim:
