@@ -80,7 +80,7 @@ def test_a_side_file_that_was_lost_after_a_kill_is_reported(shell: Shell, tmp_pa
 def test_the_cursor_moves_with_a_closed_log(shell: Shell, tmp_path: Path) -> None:
     fill(shell, tmp_path / "log", [b"1", b"2"])
     assert shell.run("sub", "--log", tmp_path / "log", "--resume", "--count", "1") == (0, b"1\n", "")
-    assert list(tmp_path.glob("log?*")) == []
+    assert list(tmp_path.glob("log?*")) == [tmp_path / "log-key"]
     (tmp_path / "log").rename(tmp_path / "moved")
     assert shell.run("sub", "--log", tmp_path / "moved", "--resume", "--count", "1") == (0, b"2\n", "")
 

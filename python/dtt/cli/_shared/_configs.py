@@ -84,6 +84,10 @@ def node(options: argparse.Namespace, state_dir: Path | None = None, topic: obje
         config = dataclasses.replace(config, secret_key=_key_file.key(options.key_file))
     elif is_managed(topic):
         raise dtt.InvalidArgumentError("--key-file is needed: a member of a managed topic has a lasting key")
+    elif (log := _named_log(options, config)) and (kept := _key_file.beside_log(log)) is not None:
+        # From here on, the file counts as given: only one node may use the key, and later commands go through that one.
+        options.key_file, key = kept
+        config = dataclasses.replace(config, secret_key=key)
     if options.no_state:
         return dataclasses.replace(config, state_dir=None)
     kind = "chat" if is_chat else "command"
@@ -91,6 +95,12 @@ def node(options: argparse.Namespace, state_dir: Path | None = None, topic: obje
         # Every run has to find the access list of the one before.
         kind = f"member-{config.secret_key.id.short()}"
     return dataclasses.replace(config, state_dir=config.state_dir or state_dir or _state_dir(kind))
+
+
+def _named_log(options: argparse.Namespace, config: dtt.NodeConfig) -> str | os.PathLike[str] | None:
+    if config.topics.protocol == "v1":
+        return None
+    return getattr(options, "log", None) or config.topics.log.path
 
 
 def is_managed(topic: object) -> bool:
