@@ -159,7 +159,7 @@ netlab: ## Real nodes in bad networks, each kind of fault once; SCENARIOS=all, o
 	@tools/lab/netlab $(SCENARIOS)
 
 interop: ## Live swarms with distributed-topic-tracker in network namespaces (root)
-	@tools/need cargo cc ip
+	@tools/need cargo cc ip libtorrent
 	@tools/test/filtered $(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
 
 hearing: ## Delivery outages under churn: real processes that start together and are killed; a table (15 min, as root 30)
