@@ -171,7 +171,8 @@ jobs:
       matrix:
         registry: [pypi, npm, maven]
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    # The upload to npm waits up to 150 minutes for the registry's scan of the native packages.
+    timeout-minutes: 240
     permissions:
       contents: read
       # For npm's trusted publishing.
