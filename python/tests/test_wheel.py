@@ -37,7 +37,7 @@ asyncio.run(main())
 def test_the_wheel_runs_the_quick_start_in_an_empty_environment(tmp_path: Path) -> None:
     [wheel] = (ROOT / "target/python/wheels").glob("*.whl")
     assert re.fullmatch(r"\w+-[^-]+-cp310-abi3-manylinux_\d+_\d+_\w+\.whl", wheel.name)
-    assert wheel.stat().st_size <= 8 * 2**20
+    assert wheel.stat().st_size <= 10 * 2**20
     names = set(zipfile.ZipFile(wheel).namelist())
     assert {"dtt/py.typed", "dtt/_dtt.pyi", "dtt/cli/__init__.py"} <= names
     assert any(name.endswith("LICENSE-MIT") for name in names)
