@@ -45,7 +45,20 @@ pub(crate) fn relay(text: &str) -> Result<RelayUrl, String> {
         return Err(format!("white space follows {}; write a comma between URLs, or %20 within one", shown(first)));
     }
 
+    let token = url.query_pairs().find(|(name, _)| name == "token");
+    if token.is_some_and(|(_, token)| !fits_into_header(&token)) {
+        let origin = url.origin().ascii_serialization();
+        return Err(format!(
+            "no HTTP header can carry the token of {origin}; give the relay a token of printable ASCII characters that does not end with a space"
+        ));
+    }
+
     Ok(url)
+}
+
+/// A relay reads only visible ASCII and spaces from a header, and HTTP drops the spaces at a header's end.
+fn fits_into_header(token: &str) -> bool {
+    token.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') && !token.ends_with(' ')
 }
 
 /// The URL of an HTTP proxy.
@@ -82,6 +95,21 @@ mod tests {
         }
         assert!(relay_url("https://relay.example").is_ok());
         assert!(text(relay_url(&"ö".repeat(5000)).map(drop)).len() < 400, "a long value is shortened");
+    }
+
+    #[test]
+    fn a_token_has_to_fit_into_a_header() {
+        for token in ["s%C3%A9same", "sésame", "sesame%20", "sesame+", "ses%0Aame", "ses%7Fame"] {
+            let error = relay_url(&format!("https://relay.example/?token={token}")).unwrap_err().to_string();
+            assert!(
+                error.starts_with("relays: no HTTP header can carry the token of https://relay.example;"),
+                "{error}"
+            );
+            assert!(!error.contains("ame"), "{error}");
+        }
+        for token in ["open%20sesame", "se%2Bsame!~"] {
+            assert!(relay_url(&format!("https://relay.example/?token={token}")).is_ok(), "{token}");
+        }
     }
 
     #[test]
