@@ -11,7 +11,7 @@ const LONG_QUEUE: Duration = Duration::from_millis(250);
 #[derive(Debug, Clone, Copy, Default)]
 #[cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
 pub struct Delays {
-    /// The least one so far.
+    /// The least one of the last minutes.
     pub least: Duration,
     /// The last one.
     pub latest: Duration,

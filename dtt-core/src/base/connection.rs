@@ -56,7 +56,7 @@ pub trait Transport: Debug + Send + Sync {
     fn closed(&self) -> BoxFuture<'_, Closed>;
     /// What has gone over it so far.
     fn counters(&self) -> Counters;
-    /// The round trips of the path that it sends on. `None` if its congestion controller does not record them.
+    /// The round trips of the path that it sends on. `None` before the first acknowledgment.
     fn delays(&self) -> Option<Delays>;
     /// Its network paths.
     fn paths(&self) -> Vec<Path>;
@@ -72,6 +72,18 @@ pub trait Transport: Debug + Send + Sync {
     /// The longest round trip of its paths.
     fn round_trip(&self) -> Option<Duration> {
         self.paths().iter().map(|path| path.round_trip).max()
+    }
+}
+
+/// Runs some work until it is done, or until the connection ends, which gives `None`.
+///
+/// Even a closed connection keeps the node's sockets bound while anybody holds it or one of its streams. So whoever holds a connection
+/// during a long wait does that through this function.
+pub(crate) async fn while_open<T>(connection: &Connection, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        done = work => Some(done),
+        _ = connection.closed() => None,
     }
 }
 
@@ -143,6 +155,8 @@ pub struct Counters {
     pub received_bytes: u64,
     /// Bytes of all packets sent.
     pub sent_bytes: u64,
+    /// Frames received that close the connection, or that answer its closing.
+    pub closes: u64,
 }
 
 /// A network path of a connection.

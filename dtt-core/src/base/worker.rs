@@ -62,7 +62,7 @@ pub(crate) async fn call<T: Send + 'static>(work: impl FnOnce() -> T + Send + 's
 
 /// Drops a value on the worker thread, ahead of queued jobs, and resolves when that is done.
 ///
-/// An endpoint closes its sockets when it is dropped. Inside a runtime, netwatch 0.19 leaves that to `spawn_blocking`, which
+/// An endpoint closes its sockets when it is dropped. Inside a runtime, netwatch 0.20 leaves that to `spawn_blocking`, which
 /// panics if the system has no thread left. With two sockets, the second panic would end the process.
 pub(crate) fn drop_on_worker<T: Send + 'static>(thing: T) -> impl Future<Output = ()> + Send {
     let (sender, receiver) = oneshot::channel::<()>();

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     base::{
-        connection::{Closed, Connection, RecvStream},
+        connection::{Closed, Connection, RecvStream, while_open},
         error::{Error, Result},
         silence::unless_silent,
         task::{self, Spawner},
@@ -163,7 +163,7 @@ impl Gossip {
         let number = established.number;
         let peers = &self.0.common.peers;
 
-        let hints = self.take_hints(&connection);
+        let hints = while_open(&connection, self.take_hints(&connection));
         let proofs = Proofs::new(&connection);
         let streams = async {
             while let Some(stream) = connection.accept_uni().await {

@@ -3,10 +3,11 @@
 
 use std::{
     net::SocketAddr,
+    pin::pin,
     sync::{Arc, Mutex},
 };
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, future::select};
 use iroh::{
     Endpoint,
     protocol::{AcceptError, ProtocolHandler, Router},
@@ -20,7 +21,8 @@ use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
-        time::timeout,
+        task,
+        time::{sleep, timeout},
         worker,
     },
     gossip::Gossip,
@@ -97,7 +99,8 @@ impl Renewal {
     }
 
     /// Closes the endpoint, which tells the peers. Returns where it was bound. `is_shared` says whether the program has a clone of it.
-    pub(super) async fn suspend(&self, is_shared: bool) -> Vec<SocketAddr> {
+    /// The wait for the peers ends once `hurry` is ready.
+    pub(super) async fn suspend(&self, is_shared: bool, hurry: impl Future<Output = ()>) -> Vec<SocketAddr> {
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::base::task::simulated() {
             host.close();
@@ -111,14 +114,22 @@ impl Renewal {
         worker::drop_on_worker(router).await;
         let Some(endpoint) = endpoint else { return Vec::new() };
         let sockets = platform::bound_sockets(&endpoint);
-        if self.endpoint.abandon_dials() && !is_shared {
-            // iroh would wait 3 s to tell peers that have never answered, and a close that has begun cannot be cut short.
-            let _ = timeout(timers::SUSPEND_TIMEOUT, self.connections.close_all()).await;
-            worker::drop_on_worker(AbortOnDrop(Some(endpoint))).await;
-        } else {
-            endpoint.close().await;
-            worker::drop_on_worker(endpoint).await;
+        self.endpoint.abandon_dials();
+        if is_shared {
+            let closed = task::spawn(async move {
+                endpoint.close().await;
+                worker::drop_on_worker(endpoint).await;
+            });
+            select(closed, pin!(hurry)).await;
+            return sockets;
         }
+
+        // iroh's own close cannot be cut short. It keeps the sockets for three probe timeouts if any peer or dial is silent, which is over
+        // 10 s on a weak link. So the node tells its peers itself, and then drops the endpoint.
+        let told = timeout(timers::SUSPEND_TIMEOUT, self.connections.close_all());
+        select(pin!(told), pin!(hurry)).await;
+        sleep(timers::LAST_PACKETS_TIME).await;
+        worker::drop_on_worker(AbortOnDrop(Some(endpoint))).await;
         sockets
     }
 

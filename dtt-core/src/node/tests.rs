@@ -2,6 +2,7 @@
 
 mod control_client;
 mod expired_proofs;
+mod suspension;
 mod watch_order;
 
 use std::{

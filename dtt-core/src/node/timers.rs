@@ -19,6 +19,11 @@ pub(super) const RELEASE_GRACE: Duration = Duration::from_millis(200);
 /// How long a suspension waits for tasks to release the sockets, and how often it polls.
 pub(super) const SUSPEND_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const SUSPEND_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long a suspension lets the endpoint run at least. Closed connections and abandoned handshakes send their last packets meanwhile.
+pub(super) const LAST_PACKETS_TIME: Duration = Duration::from_millis(10);
+/// A `sync` of a paused or suspended node stops its work so long before its time limit, to put the node back. Peers get the first half of
+/// that time to answer.
+pub(super) const SYNC_RESERVE: Duration = Duration::from_millis(500);
 /// The backoff of a resuming node that cannot bind its sockets.
 pub(super) const REBIND_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(250), Duration::from_secs(30));
 

@@ -83,14 +83,26 @@ impl Connections {
         }
     }
 
-    /// Closes all connections as a closing endpoint does, and waits until their peers have had time to notice.
-    pub(crate) async fn close_all(&self) {
+    /// Closes all connections as a closing endpoint does. The future waits until each peer has answered that, or has had time to notice.
+    pub(crate) fn close_all(&self) -> impl Future<Output = ()> + Send + use<> {
         let peers_know = self.peers_know();
         let open: Vec<Connection> = self.lock().iter().filter_map(Watched::open).collect();
-        for connection in open {
+        for connection in &open {
             connection.close(0, b"");
         }
-        peers_know.await;
+
+        let answers = async move {
+            while open.iter().any(|connection| connection.counters().closes == 0) {
+                sleep(timers::CLOSE_POLL_INTERVAL).await;
+            }
+        };
+        async move {
+            tokio::select! {
+                biased;
+                () = answers => {}
+                () = peers_know => {}
+            }
+        }
     }
 
     /// The gossip connections to a peer, each with the time when it began.

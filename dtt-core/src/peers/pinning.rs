@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     base::{
-        connection::{Connection, Path, SendStream},
+        connection::{Connection, Path, SendStream, while_open},
         random,
         time::{Elapsed, Instant, sleep, timeout},
     },
@@ -109,7 +109,7 @@ impl Pinning {
         // A closed connection keeps its memory while any handle lives, so the handle must end with this step.
         let new = replacement.new.clone();
         let close_old = async move { replacement.close_old(frames).await };
-        tokio::join!(close_old, while_open(&new, self.report_new_addresses(send)));
+        tokio::join!(close_old, while_open(&new.connection, self.report_new_addresses(send)));
     }
 
     /// Each report makes the dialer search for a better path, so the dialers get their reports at different times.
@@ -138,17 +138,18 @@ impl Pinning {
     /// Replaces a dialed connection with a pinned and an ordinary one in turn. Ends with the connection, or when the peer refuses.
     async fn follow(&self, mut ordinary: Established) -> Option<()> {
         let jitter = random::rng().random_range(Duration::ZERO..timers::PINNING_JITTER);
-        while_open(&ordinary, sleep(jitter)).await?;
+        while_open(&ordinary.connection, sleep(jitter)).await?;
 
         let mut slowdown = Slowdown::default();
         loop {
-            let (pinned, Signals { send, frames }) = while_open(&ordinary, self.pin_when_settled(&ordinary)).await??;
+            let (pinned, Signals { send, frames }) =
+                while_open(&ordinary.connection, self.pin_when_settled(&ordinary)).await??;
             drop(ordinary);
 
             // A request or a tunnel may keep the old connection for long, which must not delay the change to a better path.
             let new = pinned.new.clone();
             let release_old = async move { pinned.release_old(send).await };
-            let unpin = while_open(&new, self.unpin_for_better_path(&new, frames, &mut slowdown));
+            let unpin = while_open(&new.connection, self.unpin_for_better_path(&new, frames, &mut slowdown));
             let ((), unpinned) = tokio::join!(release_old, unpin);
             let (unpinned, Signals { send, .. }) = unpinned?;
 
@@ -327,15 +328,6 @@ fn has_become_local(path: &Path, present: &Path) -> bool {
 /// The selected path of a connection, if that path is direct.
 fn direct_path(connection: &Connection) -> Option<Path> {
     connection.paths().into_iter().find(|path| path.selected.is_some() && path.remote.is_ip())
-}
-
-/// `None` if the connection ends first.
-async fn while_open<T>(established: &Established, work: impl Future<Output = T>) -> Option<T> {
-    tokio::select! {
-        biased;
-        done = work => Some(done),
-        _ = established.connection.closed() => None,
-    }
 }
 
 fn logged<T>(old: &Established, step: &str, outcome: Result<T, Failure>) -> Result<T, Failure> {

@@ -24,7 +24,7 @@ use tokio::{select, sync::Notify};
 use super::{manager::Peers, timers, verdict::Verdict};
 use crate::{
     base::{
-        connection::{Connection, Counters, Path},
+        connection::{Connection, Counters, Path, while_open},
         platform::HAS_UDP,
         time::{Instant, sleep},
     },
@@ -142,7 +142,8 @@ async fn check(peers: &Peers, unanswered: Observed, on_verdict: &impl Fn(Verdict
             observed.probe();
         }
     };
-    if !is_broken(round_trip, || unanswered.is_silent(), probe, relay_works(peers, peer)).await {
+    let verdict = is_broken(round_trip, || unanswered.is_silent(), probe, relay_works(peers, peer));
+    if while_open(&unanswered.connection, verdict).await != Some(true) {
         return peer;
     }
 

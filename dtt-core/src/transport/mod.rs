@@ -42,6 +42,8 @@ pub(crate) mod tunnels;
 #[cfg(test)]
 pub(crate) use self::limits::STREAM_WINDOW;
 pub use self::limits::transport_config;
+#[cfg(feature = "port-mapping")]
+pub(crate) use self::port_mapping::keep_upnp_mapping;
 #[cfg(feature = "simulation")]
 pub use self::tunnels::address as tunnel_address;
 pub(crate) use self::{

@@ -1,9 +1,9 @@
 //! Pausing, suspending and syncing. Calls say which mode they want, and one task changes the mode. So the latest call wins, and a
 //! caller that stops waiting leaves nothing half done.
 
-use std::{net::SocketAddr, sync::Weak, time::Duration};
+use std::{net::SocketAddr, pin::pin, sync::Weak, time::Duration};
 
-use futures_util::future::{OptionFuture, join_all};
+use futures_util::future::{OptionFuture, join_all, select};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -45,6 +45,8 @@ pub(crate) struct Activity {
     wanted: watch::Sender<Wanted>,
     /// The generation that the task has applied last.
     done: watch::Sender<u64>,
+    /// Up to this generation, the task must not wait for peers, since a `sync` is about to reach its time limit.
+    urgent: watch::Sender<u64>,
 }
 
 impl Activity {
@@ -55,6 +57,11 @@ impl Activity {
             after = *wanted;
         });
         after
+    }
+
+    /// Ready once the change to this generation must not wait for peers any longer.
+    async fn hurry(&self, number: u64) {
+        let _ = self.urgent.subscribe().wait_for(|urgent| *urgent >= number).await;
     }
 }
 
@@ -154,8 +161,9 @@ impl Node {
     /// That call covers only the messages published since the last call that was complete or reported a loss. It
     /// covers messages of earlier runs only if the node has an intact log.
     ///
-    /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which
-    /// adds to the time limit. Calls may overlap, and a canceled call changes nothing for the others.
+    /// A paused or suspended node is active meanwhile, and is paused or suspended again within the time limit. The call
+    /// reserves the last 0.5 s for that, or a quarter of a limit below 2 s. Only a slow disk or processor makes it end
+    /// later. Calls may overlap, and a canceled call changes nothing for the others.
     ///
     /// # Errors
     ///
@@ -205,7 +213,10 @@ impl Node {
 
     async fn run_sync(&self, limit: Duration, reports: Reports) -> Result<SyncReport> {
         let inner = &self.inner;
+        let begin = Instant::now();
         let syncing = Syncing::begin(&inner.activity);
+        let is_in_background = syncing.1.mode != Mode::Active;
+        let reserve = if is_in_background { timers::SYNC_RESERVE.min(limit / 4) } else { Duration::ZERO };
         let mut topics = Vec::new();
         let sync = async {
             for topic in inner.topics_to_sync().await {
@@ -222,11 +233,10 @@ impl Node {
         let end = tokio::select! {
             biased;
             () = syncing.interrupted() => SyncEnd::Interrupted,
-            end = timeout(limit, Box::pin(sync)) => end.unwrap_or(SyncEnd::TimedOut),
+            end = timeout(limit - reserve, Box::pin(sync)) => end.unwrap_or(SyncEnd::TimedOut),
         };
         drop(syncing);
-        let number = inner.activity.wanted.borrow().number;
-        inner.done(number).await;
+        inner.settle((limit - reserve / 2).saturating_sub(begin.elapsed())).await;
         if self.is_closed() {
             return Err(Error::Closed("the node"));
         }
@@ -270,7 +280,7 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
         let Some(node) = node.upgrade() else { return };
         let Wanted { mode, syncs, number, .. } = *wanted.borrow();
         let mode = if syncs > 0 { Mode::Active } else { mode };
-        backoff = match Box::pin(node.enter(mode, &mut sockets)).await {
+        backoff = match Box::pin(node.enter(mode, number, &mut sockets)).await {
             Ok(()) => None,
             Err(error) if backoff.is_none() => {
                 tracing::warn!(target: "dtt::node", %error, "the node stays suspended, and tries again");
@@ -321,7 +331,18 @@ impl Inner {
         self.token.run_until_cancelled(async { done.wait_for(|done| *done >= number).await.is_ok() }).await;
     }
 
-    async fn enter(&self, mode: Mode, sockets: &mut Vec<SocketAddr>) -> Result<()> {
+    /// Waits until the task has acted on all changes so far. After `patience`, the task stops waiting for peers. It still releases the locks
+    /// and the sockets first, since the system may end an app that keeps them in the background.
+    async fn settle(&self, patience: Duration) {
+        let number = self.activity.wanted.borrow().number;
+        if timeout(patience, self.done(number)).await.is_err() {
+            self.activity.urgent.send_modify(|urgent| *urgent = number.max(*urgent));
+            self.done(number).await;
+        }
+    }
+
+    /// `number` is the generation that asks for the mode.
+    async fn enter(&self, mode: Mode, number: u64, sockets: &mut Vec<SocketAddr>) -> Result<()> {
         match (self.endpoint.mode().is_suspended(), mode) {
             (false, Mode::Active) => {
                 self.gossip.peers().clear_all_backoffs();
@@ -329,7 +350,7 @@ impl Inner {
                 self.endpoint.network_change().await;
             }
             (false, Mode::Paused) => self.set_paused(true).await,
-            (false, Mode::Suspended) => *sockets = self.suspend().await,
+            (false, Mode::Suspended) => *sockets = self.suspend(number).await,
             (true, Mode::Suspended) => {}
             (true, _) => {
                 self.resume(sockets).await?;
@@ -361,14 +382,15 @@ impl Inner {
     }
 
     /// Returns where the node was bound.
-    async fn suspend(&self) -> Vec<SocketAddr> {
+    async fn suspend(&self, number: u64) -> Vec<SocketAddr> {
         self.set_paused(true).await;
         self.endpoint.mode().set_suspended(true);
         let topics = self.open_topics().await;
 
         let close_sockets = async {
-            join_all(topics.iter().map(Topic::hand_over_drafts)).await;
-            let sockets = self.renewal.suspend(self.given.get().is_some()).await;
+            let hand_over = join_all(topics.iter().map(Topic::hand_over_drafts));
+            select(hand_over, pin!(self.activity.hurry(number))).await;
+            let sockets = self.renewal.suspend(self.given.get().is_some(), self.activity.hurry(number)).await;
             let begin = Instant::now();
             // The tasks of connections and dials hold the sockets until they have noticed the end.
             let is_bound = || self.given.get().is_none() && sockets.iter().copied().any(is_taken);

@@ -11,7 +11,7 @@ use iroh_gossip::net::GOSSIP_ALPN;
 
 use crate::{
     base::{
-        connection::{Connection, SendStream},
+        connection::{Closed, Connection, SendStream},
         time::timeout,
     },
     node::Node,
@@ -66,6 +66,11 @@ impl Client {
         let connection = Arc::new(endpoint.connect(node.addr(), GOSSIP_ALPN).await.unwrap());
         let auth = StreamAuth::new(TopicKeys::new(ticket.root().clone(), None), true, None);
         Self { endpoint, connection, auth }
+    }
+
+    /// Waits until the connection has ended.
+    pub(super) async fn closed(&self) -> Closed {
+        timeout(PATIENCE, self.connection.closed()).await.unwrap()
     }
 
     /// Opens a stream with the proof of this time.

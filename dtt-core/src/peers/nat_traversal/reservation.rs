@@ -46,7 +46,7 @@ impl Reservation {
         let routes = self.auth.routes();
         let last = self.held.as_ref().map(|held| held.forwarder);
 
-        if let Some(Tunnel { forwarder, send: _send, mut frames }) = self.held.take() {
+        if let Some(Tunnel { forwarder, send, mut frames }) = self.held.take() {
             let _used = peers.usage().using(forwarder);
             let is_useless = || {
                 peers.probe(&forwarder, timers::RESERVATION_BACKOFF);
@@ -58,6 +58,8 @@ impl Reservation {
                     () = until(is_useless) => {}
                     _ = frames.next() => {}
                 }
+                // The streams would keep the sockets of a suspended node bound during the pause.
+                drop((send, frames));
             };
             tokio::join!(ended, sleep(timers::TUNNEL_CHECK_INTERVAL));
         } else {

@@ -26,9 +26,9 @@ impl SharedEndpoint {
         Some(endpoint)
     }
 
-    /// Ends the open dials. Returns whether any dial would delay [`Endpoint::close`].
-    pub(crate) fn abandon_dials(&self) -> bool {
-        self.0.dials.abandon()
+    /// Ends the open dials.
+    pub(crate) fn abandon_dials(&self) {
+        self.0.dials.abandon();
     }
 
     /// Changes nothing if the node has closed.

@@ -40,6 +40,8 @@ pub(crate) const STATE_DIR: &str = "/state";
 pub(crate) const BACKUP: &str = "/backup";
 /// The limit of the calls that wait for other members.
 const WAIT: Duration = Duration::from_secs(20);
+/// The end of its time limit, in which a `sync` pauses or suspends its node again (`docs/guides/mobile.md`).
+const SYNC_RESERVE: Duration = Duration::from_millis(500);
 /// Timers round up to it.
 const TICK: Duration = Duration::from_millis(1);
 /// What a slow reader takes for each message, until the faults end.
@@ -344,8 +346,8 @@ impl Program {
         let is_done = self.call_sync(node, topic).await;
         let outcome = match self.start.elapsed() - began {
             _ if is_done => Outcome::Done,
-            took if took < WAIT => Outcome::Loss,
-            took if took <= WAIT + TICK && !was_paused => Outcome::Failed(ErrorKind::Timeout),
+            took if took < WAIT - SYNC_RESERVE => Outcome::Loss,
+            took if (WAIT..=WAIT + TICK).contains(&took) && !was_paused => Outcome::Failed(ErrorKind::Timeout),
             _ => Outcome::LossOrTimeout,
         };
         self.note(OperationKind::Sync, began, outcome);

@@ -143,6 +143,26 @@ fn a_suspended_node_sets_no_timer_and_catches_up_within_a_second() {
 }
 
 #[test]
+fn a_background_sync_suspends_the_node_again_within_its_limit() {
+    simulate(async |_| {
+        for has_log in [true, false] {
+            let [server, phone] = Swarm::new().pair(&app(true), &app(has_log)).await;
+            server.peer.process.set_status(Status::Stopped);
+            say(&phone, "nobody takes this").await.unwrap();
+            suspend(&phone).await;
+
+            for limit in [0.4, 1.0, 3.0].map(seconds) {
+                let begin = Instant::now();
+                assert!(!sync(&phone, limit).await);
+                let took = begin.elapsed();
+                assert!(limit * 3 / 4 <= took && took < limit, "{took:?} of {limit:?}");
+                assert!(phone.peer.node.is_suspended());
+            }
+        }
+    });
+}
+
+#[test]
 fn calls_wait_for_the_end_of_a_suspension() {
     simulate(async |_| {
         let (mut swarm, app_of_phone) = (Swarm::new(), app(true));

@@ -68,6 +68,16 @@ mod short {
     }
 
     #[test]
+    fn a_dead_relay_stops_no_other() {
+        relays::dead_relay();
+    }
+
+    #[test]
+    fn an_idle_node_keeps_its_home_relay() {
+        relays::idle_home_relay(Duration::from_secs(80));
+    }
+
+    #[test]
     fn silent_leaves_share_one_relay_connection() {
         relays::silent_leaves(6);
     }
@@ -276,6 +286,12 @@ mod full {
     #[test]
     fn idle_cost() {
         routers::idle_cost(Mainline);
+    }
+
+    /// It ends before the node refreshes its outside addresses, which it does ten minutes after its last probe.
+    #[test]
+    fn idle_home_relay() {
+        relays::idle_home_relay(Duration::from_secs(560));
     }
 
     #[test]

@@ -300,3 +300,72 @@ pub(crate) fn silent_leaves(count: u8) {
     }
     assert!(counts.iter().any(|count| *count <= 2), "{counts:?}");
 }
+
+/// One member and its relay stop together, as on one server. The packets that pile up for that relay must not hold up those for another.
+pub(crate) fn dead_relay() {
+    /// What one member that is down may cost.
+    const LONGEST_DELAY: Duration = Duration::from_secs(15);
+
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let working = world.relay(RELAY).unwrap();
+    let failing = world.relay(OTHER_RELAY).unwrap();
+    let members = [(1, &working), (2, &working), (3, &failing)]
+        .map(|(index, relay)| home(&world, Nat::PortPerDestination, index, &[format!("relays={}", relay.url)]));
+    let mut swarm = Swarm::of(members.into(), "a dead relay");
+    swarm.join_all().unwrap();
+    let deadline = Instant::now() + LIMIT;
+    while swarm.peer(0).ask("paths").unwrap().matches("relayed").count() < 2 {
+        assert!(Instant::now() < deadline, "the author lacks a neighbor");
+        thread::sleep(Duration::from_millis(100));
+    }
+
+    swarm.remove(2).kill();
+    drop(failing);
+    // iroh queues 64 packets for each relay. Messages, their repetitions and then dials fill that queue.
+    for _ in 0..40 {
+        for _ in 0..10 {
+            swarm.say(0, 1000).unwrap();
+            thread::sleep(Duration::from_millis(50));
+        }
+        let text = swarm.last_said(0).unwrap();
+        assert!(swarm.await_heard(&text, LONGEST_DELAY).unwrap().is_some(), "{text}");
+    }
+}
+
+/// An idle node keeps the one connection to its home relay. It does not probe the relay, and rarely searches for a router with UPnP.
+pub(crate) fn idle_home_relay(time: Duration) {
+    /// A node probes its relays for 30 s after it has chosen one.
+    const UNTIL_IDLE: Duration = Duration::from_secs(45);
+
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
+    let options = [&options_for(&relay)[..], &["port_mapping=true".into()]].concat();
+    let mut alone = [Swarm::of(vec![home(&world, Nat::KeepsPorts, 1, &options)], "idle")];
+    alone[0].join_all().unwrap();
+    says(&mut alone, "address", &RELAY.to_string());
+    says(&mut alone, "stored", "true");
+    thread::sleep(UNTIL_IDLE);
+
+    let namespace = alone[0].peers()[0].host().namespace();
+    let rules = format!(
+        "add table inet idle
+        add counter inet idle probes
+        add counter inet idle searches
+        add chain inet idle out {{ type filter hook output priority 0; }}
+        add rule inet idle out ip daddr {RELAY} meta l4proto udp counter name probes
+        add rule inet idle out ip daddr {RELAY} tcp flags & (syn | fin | rst) != 0 counter name probes
+        add rule inet idle out udp dport 1900 counter name searches"
+    );
+    namespace.nft(&rules).unwrap();
+    thread::sleep(time);
+
+    let packets = |counter: &str| -> u64 {
+        let listed = namespace.nft(&format!("list counter inet idle {counter}")).unwrap();
+        listed.split_whitespace().skip_while(|word| *word != "packets").nth(1).unwrap().parse().unwrap()
+    };
+    assert_eq!(packets("probes"), 0, "the node has probed its relay, or has opened or closed a connection to it");
+    // A search has three packets.
+    let searches = packets("searches") / 3;
+    assert!(searches <= time.as_secs().div_ceil(120), "{searches} searches for a router");
+    says(&mut alone, "address", &RELAY.to_string());
+}

@@ -211,8 +211,8 @@ public class Node private constructor(
      * That call covers only the messages published since the last call that was complete or reported a loss. It
      * covers messages of earlier runs only if the node has an intact log.
      *
-     * A paused or suspended node is active meanwhile, and is paused or suspended again before the call ends, which adds
-     * to the time limit.
+     * A paused or suspended node is active meanwhile, and is paused or suspended again within the time limit. The call
+     * reserves the last 0.5 s for that.
      *
      * @throws DttException
      * - `CLOSED`: the node is closed. An incomplete outcome is no error.
