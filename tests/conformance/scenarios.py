@@ -38,6 +38,8 @@ HELD = 16
 PATIENT = (
     "close_timeout=20min,timeouts.broadcast_timeout=20min,timeouts.join_peer_timeout=20min,delivery.gap_wait=20min"
 )
+#: A scenario ends by closing all its nodes at once, so nobody would be left to acknowledge a last message.
+CARELESS = "delivery.confirm_on_close=false"
 NO_TIMEOUT = 1_200_000
 READER, WRITER, ADMIN = range(3)
 REACHABLE, OWNER_ONLY = range(2)
@@ -134,10 +136,10 @@ class World:
         elif not call.content.startswith(b"hold"):
             self.driver.begin("answer", call.id, call.content * (2 if call.content.startswith(b"double") else 1))
 
-    async def node(self, *options: str, key: bytes | None = None) -> Node:
-        """With an empty key, the driver generates one."""
+    async def node(self, *options: str, key: bytes | None = None, base: tuple[str, ...] = (PATIENT, CARELESS)) -> Node:
+        """With an empty key, the driver generates one. The options replace those of the base."""
         name = next(_names)
-        text = ",".join([PATIENT, f"delivery.max_payload={MAX_PAYLOAD}", *options])
+        text = ",".join([*base, f"delivery.max_payload={MAX_PAYLOAD}", *options])
         words = ("node", name, text) if key is None else ("keyed", name, text, key)
         for option in ("dir", "log.path", "state_dir"):
             if self.is_page and f",{option}=" in text:
