@@ -68,8 +68,9 @@ func WithMaxMessageSize(value int64) NodeOption {
 }
 
 // WithCloseTimeout sets the option `close_timeout`. The timeout for closing a node or a topic, during which peers are
-// notified and fetch the last large payloads. Closing a log takes as long as the disk needs. Default: 2s. Limits: 0s to
-// 365d.
+// notified and fetch the last large payloads. Closing a log takes as long as the disk needs. If the program gives this
+// option, it also replaces the 30 s for which a topic without a log waits for an acknowledgment. Default: 2s. Limits: 0s
+// to 365d.
 func WithCloseTimeout(value time.Duration) NodeOption {
 	return setting{"close_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofNode()
 }
@@ -462,6 +463,13 @@ func WithDeliverySlowMembers(value SlowMembers) TopicOption {
 // to 161 bytes larger, so they slow a weak link, and a log holds fewer. Default: false.
 func WithDeliveryBatchSignatures(value bool) TopicOption {
 	return setting{"delivery.batch_signatures", strconv.FormatBool(value)}.ofTopic()
+}
+
+// WithDeliveryConfirmOnClose sets the option `delivery.confirm_on_close`. Whether closing a topic without a log waits
+// until another member has acknowledged the newest message and write, and fails otherwise. Turn it off where a loss does
+// not matter, as in a chat room with nobody in it. Default: true. Since 0.2.0.
+func WithDeliveryConfirmOnClose(value bool) TopicOption {
+	return setting{"delivery.confirm_on_close", strconv.FormatBool(value)}.ofTopic()
 }
 
 // WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.

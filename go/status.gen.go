@@ -28,7 +28,7 @@ const (
 	ErrRefused Status = 10
 	// The node that was asked is no member of the topic anymore, or cannot be reached.
 	ErrNotAMember Status = 11
-	// The program of the member that was asked takes no requests, or its version of the library knows none.
+	// The program of the member that was asked takes no requests, or is closing the topic.
 	ErrUnsupported Status = 12
 	// The member that was asked answers too many requests already.
 	ErrMemberBusy Status = 13

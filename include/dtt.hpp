@@ -633,7 +633,8 @@ public:
     // value. Default: 4KiB. Limits: 512 to 1MiB.
     config &max_message_size(std::size_t value) { return set("max_message_size", std::to_string(value)); }
     // The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-    // Closing a log takes as long as the disk needs. Default: 2s.
+    // Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+    // which a topic without a log waits for an acknowledgment. Default: 2s.
     config &close_timeout(duration value) { return set("close_timeout", detail::time(value)); }
     // Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
     // each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
@@ -792,6 +793,10 @@ public:
     // the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
     // holds fewer. Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
+    // Whether closing a topic without a log waits until another member has acknowledged the newest message and
+    // write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+    // Default: true. Since 0.2.0.
+    config &delivery_confirm_on_close(bool value) { return set("delivery.confirm_on_close", value ? "true" : "false"); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. A relative path lies in the node's `dir`, if the node has one. By default, the
     // topic has no log.

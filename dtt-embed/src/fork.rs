@@ -145,7 +145,7 @@ mod tests {
                 unsafe { libc::pause() };
             }
         }
-        runtime.block_on(node.close());
+        runtime.block_on(node.close()).unwrap();
         drop(node);
         let free = (0..100).any(|_| {
             std::thread::sleep(std::time::Duration::from_millis(50));

@@ -68,7 +68,7 @@ pub use dtt_core::sync::Unpoisoned;
 pub use error::{Error, Result};
 pub use foreign::{Foreign, in_foreign_executor};
 pub use hex::id_from_hex;
-pub use listening::{Listener, Listeners, Listening};
+pub use listening::{Listener, Listeners, Listening, Outcome};
 pub use owned::Owned;
 pub use queue::{Next, Queue, ReadLog};
 pub use requests::{RequestQueue, request_any_options};

@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Event, Events, Topic, sync::Unpoisoned};
+use dtt_core::{Event, Events, Marker, Topic, sync::Unpoisoned};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -46,6 +46,11 @@ pub trait Listener: Send + 'static {
     /// Takes the next event of the queue.
     fn call(&mut self, event: Event);
 
+    /// How the last call has ended. A language whose callbacks cannot fail keeps the default.
+    fn take_outcome(&mut self) -> Outcome {
+        Outcome::Handled
+    }
+
     /// Comes once, after the last event. A listener that was refused does not get it.
     fn end(self);
 
@@ -55,6 +60,19 @@ pub trait Listener: Send + 'static {
     }
 }
 
+/// How a listener's call has ended.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Outcome {
+    /// The application's code has returned.
+    #[default]
+    Handled,
+    /// The application's code has thrown an exception, which the binding has logged. With `log.reader`, the calls end, since the next
+    /// commit would cover the event. Otherwise they go on.
+    Failed,
+    /// The application's code has not had the event, or was interrupted. The calls end, and a subscriber that resumes gets the event again.
+    Abandoned,
+}
+
 /// A queue that calls a listener.
 pub struct Listening {
     /// The number of its topic. The number does not keep the topic open.
@@ -62,6 +80,9 @@ pub struct Listening {
     bell: Arc<Bell>,
     /// `None` after the last event. The lock is held for moments only, and never during a call of the application.
     events: Mutex<Option<Owned<Events>>>,
+    /// Set if the log saves this subscriber's position.
+    marker: Option<Marker>,
+    is_named_reader: bool,
     /// Whether the calls have ended.
     stopped: AtomicBool,
     /// Whether a call is running.
@@ -82,7 +103,7 @@ impl Listening {
     pub fn start(topic: &Topic, listener: impl Listener) -> Result<Arc<Self>> {
         let _context = runtime::handle()?.enter();
         let listening = Self::new(topic.instance(), Arc::default(), Owned::new(topic.subscribe()));
-        listening.clone().begin(listener, VecDeque::new())?;
+        listening.clone().begin(listener, VecDeque::new(), 0)?;
         Ok(listening)
     }
 
@@ -90,6 +111,8 @@ impl Listening {
         Arc::new(Self {
             topic,
             bell,
+            marker: events.get().ok().and_then(Events::marker),
+            is_named_reader: events.get().is_ok_and(Events::is_named_reader),
             events: Mutex::new(Some(events)),
             stopped: AtomicBool::new(false),
             running: AtomicBool::new(false),
@@ -98,11 +121,11 @@ impl Listening {
         })
     }
 
-    /// Calls the listener for the events in `batch`, and then for those of the queue.
-    pub(crate) fn begin<L: Listener>(self: Arc<Self>, listener: L, batch: VecDeque<Event>) -> Result {
+    /// Calls the listener for the events in `batch`, and then for those of the queue. The program has had `given` events before.
+    pub(crate) fn begin<L: Listener>(self: Arc<Self>, listener: L, batch: VecDeque<Event>, given: u64) -> Result {
         let mask = listener.mask();
         runtime::handle()?.spawn(async move {
-            let turn = Turn { batch, mask, listener: Some(listener), done: Done(self.clone()) };
+            let turn = Turn { batch, given, mask, listener: Some(listener), done: Done(self.clone()) };
             self.run(turn).await;
         });
         Ok(())
@@ -122,6 +145,17 @@ impl Listening {
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::SeqCst);
         self.close();
+    }
+
+    /// The listener has returned from the last of `count` events.
+    fn end_call(&self, outcome: Outcome, count: u64) {
+        let ends_calls = outcome == Outcome::Abandoned || (outcome == Outcome::Failed && self.is_named_reader);
+        match &self.marker {
+            _ if ends_calls => self.stop(),
+            // While the process exits, the binding may have skipped the application's code.
+            Some(marker) if !exit::has_begun() => marker.mark_handled(count),
+            _ => {}
+        }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -149,7 +183,7 @@ impl Listening {
 
     fn poll(&self, cx: &mut Context<'_>, into: &mut VecDeque<Event>) -> Poll<usize> {
         match self.events().as_mut().map(Owned::get_mut) {
-            Some(Ok(events)) => events.poll_batch(cx, BATCH, into),
+            Some(Ok(events)) => events.prefetch(cx, BATCH, into),
             Some(Err(_)) | None => Poll::Ready(0),
         }
     }
@@ -206,6 +240,8 @@ async fn on_a_thread<L: Listener>(turn: Turn<L>) -> Option<Turn<L>> {
 /// What a thread needs to call the listener.
 struct Turn<L: Listener> {
     batch: VecDeque<Event>,
+    /// How many events the program has had.
+    given: u64,
     mask: Mask,
     /// `None` once the end was told.
     listener: Option<L>,
@@ -241,6 +277,8 @@ impl<L: Listener> Turn<L> {
                 break;
             }
             listener.call(event);
+            self.given += 1;
+            self.done.0.end_call(listener.take_outcome(), self.given);
         }
         self.done.0.running.store(false, Ordering::SeqCst);
     }

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Event, Events, Topic, sync::Unpoisoned};
+use dtt_core::{Event, Events, Marker, Topic, sync::Unpoisoned};
 
 use crate::{
     bell::Bell,
@@ -34,6 +34,9 @@ pub struct Queue {
     listeners: Arc<Listeners>,
     bell: Arc<Bell>,
     waker: Waker,
+    /// Set if the log saves this subscriber's position.
+    marker: Option<Marker>,
+    is_named_reader: bool,
     state: Mutex<State>,
 }
 
@@ -45,6 +48,8 @@ impl<F: FnOnce(&Topic) -> dtt_core::Result<Events>> ReadLog for F {}
 struct State {
     /// Events that were taken from the engine's queue and that no reader has yet.
     taken: VecDeque<Event>,
+    /// How many events the readers have got.
+    given: u64,
     source: Source,
 }
 
@@ -91,17 +96,49 @@ impl Queue {
 
     fn of(topic: &Topic, events: Events, listeners: Arc<Listeners>) -> Self {
         let bell = Arc::new(Bell::default());
+        let marker = events.marker();
+        let is_named_reader = events.is_named_reader();
         let source = Source::Reading(Owned::new(events));
-        let state = Mutex::new(State { taken: VecDeque::new(), source });
-        Self { topic: topic.instance(), listeners, waker: bell.clone().into(), bell, state }
+        let state = Mutex::new(State { taken: VecDeque::new(), given: 0, source });
+        Self { topic: topic.instance(), listeners, waker: bell.clone().into(), bell, marker, is_named_reader, state }
     }
 
-    /// Takes the next event, if there is one now. It never waits.
+    /// Whether the log saves this subscriber's position. Only then does [`Queue::mark_handled`] matter.
+    pub fn resumes(&self) -> bool {
+        self.marker.is_some()
+    }
+
+    /// Whether the subscriber began after the last commit of `log.reader`.
+    pub fn is_named_reader(&self) -> bool {
+        self.is_named_reader
+    }
+
+    /// The program has handled the first `count` events that this queue has given out. A lower count than before changes nothing.
+    ///
+    /// [`Queue::next`] and [`Queue::recv`] say that themselves, and so does a listener when its call returns. A binding that takes events
+    /// ahead of its program has to say it. The call costs one write and no flush, and works until the topic closes.
+    pub fn mark_handled(&self, count: u64) {
+        if let Some(marker) = self.marker.as_ref().filter(|_| fork::check().is_ok()) {
+            marker.mark_handled(count);
+        }
+    }
+
+    /// [`Queue::mark_handled`] for all events that [`Queue::next`], [`Queue::recv`] and [`Queue::take`] have given out.
+    pub fn mark_all_handled(&self) {
+        if self.resumes()
+            && let Ok(given) = self.lock().map(|state| state.given)
+        {
+            self.mark_handled(given);
+        }
+    }
+
+    /// Takes the next event, if there is one now. It never waits. The program asks, so the earlier events count as handled.
     pub fn next(&self) -> Result<Next> {
+        self.mark_all_handled();
         let mut state = self.lock()?;
         Ok(match self.look(&mut state, BATCH)? {
             Poll::Pending => Next::Nothing,
-            Poll::Ready(_) => state.taken.pop_front().map_or(Next::End, Next::Event),
+            Poll::Ready(_) => state.taken.pop_front().inspect(|_| state.given += 1).map_or(Next::End, Next::Event),
         })
     }
 
@@ -124,13 +161,14 @@ impl Queue {
     }
 
     /// Adds up to `max` events (at least one) to `into`, and returns how many. 0 means that the queue has ended. It never
-    /// waits: [`Poll::Pending`] means that there is no event now.
+    /// waits: [`Poll::Pending`] means that there is no event now. It marks nothing as handled.
     pub fn take(&self, max: usize, into: &mut VecDeque<Event>) -> Result<Poll<usize>> {
         let mut state = self.lock()?;
         let found = self.look(&mut state, max.max(1))?;
         Ok(found.map(|waiting| {
             let count = waiting.min(max.max(1));
             into.extend(state.taken.drain(..count));
+            state.given += count as u64;
             count
         }))
     }
@@ -209,9 +247,10 @@ impl Queue {
             Source::Reading(events) => match self.listeners.add(self.topic, self.bell.clone(), events) {
                 Ok(listening) => {
                     let taken = std::mem::take(&mut state.taken);
+                    let given = state.given;
                     state.source = Source::Listening(listening.clone());
                     drop(state);
-                    listening.begin(listener, taken)?;
+                    listening.begin(listener, taken, given)?;
                     // Threads that wait for an event learn that they will get none.
                     self.bell.ring();
                     Ok(())
@@ -321,7 +360,7 @@ impl State {
     fn poll(&mut self, waker: &Waker, max: usize) -> Result<Poll<usize>> {
         match &mut self.source {
             Source::Reading(events) => {
-                Ok(events.get_mut()?.poll_batch(&mut Context::from_waker(waker), max, &mut self.taken))
+                Ok(events.get_mut()?.prefetch(&mut Context::from_waker(waker), max, &mut self.taken))
             }
             Source::Listening(listening) if !listening.is_done() => Err(Error::HasListener),
             Source::Listening(_) | Source::Closed => Ok(Poll::Ready(0)),

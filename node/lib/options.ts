@@ -195,6 +195,11 @@ export interface DeliveryOptions {
    * lasting key. Default: none.
    */
   keepers?: readonly string[];
+  /**
+   * Whether closing a topic without a log waits until another member has acknowledged the newest message and write, and
+   * fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it. Default: true.
+   */
+  confirmOnClose?: boolean;
 }
 
 /** The log, which stores a topic's messages on disk. Protocol version 1 has none. */
@@ -359,7 +364,8 @@ export interface NodeOptions extends TopicOptions {
   maxMessageSize?: Size;
   /**
    * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-   * Closing a log takes as long as the disk needs. Default: 2s. Limits: 0s to 365d.
+   * Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+   * which a topic without a log waits for an acknowledgment. Default: 2s. Limits: 0s to 365d.
    */
   closeTimeout?: Duration;
   /**

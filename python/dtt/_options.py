@@ -173,6 +173,10 @@ class DeliveryConfig(Options, prefix="delivery."):
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
     until one of these keepers has answered, and ``sync`` until one has stored this node's messages and values.
     Give such a keeper a lasting key."""
+    confirm_on_close: bool = True
+    """Whether closing a topic without a log waits until another member has acknowledged the newest message and
+    write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+    Since 0.2.0."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -303,7 +307,8 @@ class NodeConfig(NodeBase):
     value. Limits: 512 to 1MiB."""
     close_timeout: Duration = 2.0
     """The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-    Closing a log takes as long as the disk needs."""
+    Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+    which a topic without a log waits for an acknowledgment."""
     lan: bool = False
     """Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
     each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not

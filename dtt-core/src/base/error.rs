@@ -199,6 +199,16 @@ pub enum Error {
         /// The same in words, and what the call was waiting for.
         why: &'static str,
     },
+    /// A topic without a log has closed, and no other member had acknowledged its newest message or write. Its kind is
+    /// [`ErrorKind::Timeout`].
+    #[error(
+        "the topic is closed, but no other member has acknowledged its newest {what}, so that {what} may be lost; run a keeper, \
+         give the topic a log (log.path), or set delivery.confirm_on_close=false if such a loss does not matter"
+    )]
+    Unacknowledged {
+        /// `message` or `write`.
+        what: &'static str,
+    },
     /// The table of values has no room. Its kind is [`ErrorKind::Refused`].
     #[error("values.size: {0}")]
     TableFull(String),
@@ -220,7 +230,10 @@ impl Error {
             Error::InvalidArgument { .. } | Error::Ticket(_) => ErrorKind::InvalidArgument,
             Error::TooLarge { .. } | Error::ValueTooLarge { .. } => ErrorKind::TooLarge,
             Error::Closed(_) => ErrorKind::Closed,
-            Error::Timeout { .. } | Error::NotJoined { .. } | Error::ValueTimeout { .. } => ErrorKind::Timeout,
+            Error::Timeout { .. }
+            | Error::NotJoined { .. }
+            | Error::ValueTimeout { .. }
+            | Error::Unacknowledged { .. } => ErrorKind::Timeout,
             Error::Bind { .. } => ErrorKind::Bind,
             Error::Dht { .. } => ErrorKind::Dht,
             Error::Gossip(_) => ErrorKind::Gossip,

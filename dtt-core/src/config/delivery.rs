@@ -60,6 +60,9 @@ settings! {
         /// broadcasts that are pending together share one, and one call at a time is slower than without the option. Messages that share a
         /// signature are up to 161 bytes larger, so they slow a weak link, and a log holds fewer.
         batch_signatures: bool = "false";
+        /// Whether closing a topic without a log waits until another member has acknowledged the newest message and write, and fails
+        /// otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+        confirm_on_close: bool = "true", since "0.2.0";
     }
     lend {
         /// The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one of these

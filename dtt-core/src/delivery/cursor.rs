@@ -99,7 +99,13 @@ impl Reader {
 
     /// Reads until the topic closes or the subscriber is dropped. `live` has the events that the log does not record.
     pub(crate) async fn follow(mut self, live: Events, gap_wait: Duration) {
-        self.follow_until_end(live, gap_wait).await;
+        let queue = self.queue.clone();
+        // A read of the file waits while the node is suspended, and must not outlast the subscriber.
+        tokio::select! {
+            biased;
+            () = queue.closed() => {}
+            _ = self.follow_until_end(live, gap_wait) => {}
+        }
     }
 
     async fn follow_until_end(&mut self, mut live: Events, gap_wait: Duration) -> Option<()> {
@@ -159,6 +165,11 @@ impl Reader {
 
     /// Delivers the next entries. Returns whether the file could be read, or `None` if the subscriber is gone.
     async fn read(&mut self, last: u64) -> Option<bool> {
+        // A program that saves the cursor of a later message would never hear of the loss. So the batch ends there.
+        self.report_lag().await?;
+        let lagged_at = self.log.status().borrow().lagged_at;
+        let last = lagged_at.filter(|at| *at > self.position).map_or(last, |at| at.min(last));
+
         let Some(Batch { entries, damaged, reached }) = self.stored.read(self.resumed_at, self.position, last).await
         else {
             return Some(false);

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// How far the clocks of two members may differ.
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(15 * 60);
+pub(super) const MAX_CLOCK_SKEW: Duration = Duration::from_secs(15 * 60);
 
 /// How many bytes of a history the subscribers have room for. `None` if nobody is reading one.
 pub(super) fn room(delivery: &Delivery, subscribers: &Subscribers) -> Option<usize> {

@@ -35,6 +35,8 @@ mod replica;
 #[cfg(feature = "net")]
 mod response_timer;
 #[cfg(feature = "net")]
+mod resuming;
+#[cfg(feature = "net")]
 mod server;
 #[cfg(feature = "net")]
 mod service;
@@ -57,6 +59,7 @@ pub(crate) use self::{
     publisher::Publisher,
     replica::{Purpose, SearchEvent},
     response_timer::ResponseTimer,
+    resuming::Resumer,
     service::Delivery,
 };
 pub(crate) use replica::{Demand, LinkView, OpenLink, Stamp, TableKind, UnansweredMessages, confirmation};

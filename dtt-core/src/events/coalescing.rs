@@ -36,7 +36,7 @@ pub(super) fn describes_state(event: &Event) -> bool {
 }
 
 /// Leaves at most one event about each subject, in the place of the last one. Messages stay as they are.
-pub(super) fn coalesce(events: &mut VecDeque<Event>) {
+pub(crate) fn coalesce(events: &mut VecDeque<Event>) {
     let mut kept: Vec<Option<Event>> = Vec::with_capacity(events.len());
     let mut places = HashMap::new();
     for event in events.drain(..) {

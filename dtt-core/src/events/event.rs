@@ -63,7 +63,7 @@ impl From<Gap> for Event {
 }
 
 impl Event {
-    pub(super) fn content_bytes(&self) -> usize {
+    pub(crate) fn content_bytes(&self) -> usize {
         if let Self::Received(message) = self { message.content.len() } else { 0 }
     }
 }

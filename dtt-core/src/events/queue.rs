@@ -2,13 +2,9 @@
 
 use std::{
     collections::VecDeque,
-    fmt,
-    pin::Pin,
     sync::{Arc, Mutex, MutexGuard},
     task::{Context, Poll, Waker},
 };
-
-use futures_util::Stream;
 
 use super::{
     coalescing::{coalesce, describes_state},
@@ -18,98 +14,7 @@ use super::{
 use crate::base::{sync::Unpoisoned, time::Instant};
 
 /// Bytes of messages that wait for a reader that may never come: a program that only sends has no reader.
-const UNCLAIMED_BYTES: usize = 4 << 20;
-
-/// An opaque handle that keeps its owner alive.
-pub(crate) type Keep = Arc<dyn Send + Sync>;
-
-/// A subscriber's own queue of events.
-///
-/// It is a [`Stream`]. It ends when the topic or the queue is closed and all queued events have been read. It keeps its
-/// topic alive. Waiting is cancel-safe: an event is taken only when it is returned.
-pub struct Events {
-    queue: Arc<Queue>,
-    _keep: Option<Keep>,
-}
-
-/// Shows how many events wait, and not the events: there may be thousands of messages.
-impl fmt::Debug for Events {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events").field("waiting", &self.queue.lock().events.len()).finish_non_exhaustive()
-    }
-}
-
-impl Events {
-    pub(crate) fn new(queue: Arc<Queue>, keep: Option<Keep>) -> Self {
-        Self { queue, _keep: keep }
-    }
-
-    /// The next event; `None` when the topic or the queue is closed and everything has been read.
-    pub async fn next(&mut self) -> Option<Event> {
-        std::future::poll_fn(|cx| self.queue.poll_pop(cx)).await
-    }
-
-    /// Waits for events, then takes up to `max` of them in order. An empty list means that the topic or the queue is
-    /// closed and everything has been read.
-    pub async fn next_batch(&mut self, max: usize) -> Vec<Event> {
-        let mut batch = VecDeque::new();
-        std::future::poll_fn(|cx| self.poll_batch(cx, max, &mut batch)).await;
-        batch.into()
-    }
-
-    /// [`Events::next_batch`] for callers without an async runtime, or with a waker of their own. It adds up to `max`
-    /// events (at least one) to `into` and returns how many. 0 means that the topic or the queue is closed and
-    /// everything has been read. If no event waits, the waker is called when that changes.
-    pub fn poll_batch(&mut self, cx: &mut Context<'_>, max: usize, into: &mut VecDeque<Event>) -> Poll<usize> {
-        self.queue.poll_take(cx, max.max(1), into)
-    }
-
-    /// The next event, if there is one now.
-    pub fn try_next(&mut self) -> Option<Event> {
-        self.queue.lock().pop()
-    }
-
-    /// Ends this queue alone: no further event comes into it, and events that are in it can still be read. A caller
-    /// that waits for an event is woken. The topic stays open until this value is dropped.
-    pub fn close(&self) {
-        self.queue.close();
-    }
-
-    /// Whether the topic or the queue is closed. There may still be events to read.
-    pub fn is_closed(&self) -> bool {
-        self.queue.lock().closed
-    }
-
-    /// Whether the topic or the queue is closed and everything has been read.
-    pub fn is_finished(&self) -> bool {
-        let state = self.queue.lock();
-        state.closed && state.is_empty()
-    }
-}
-
-/// The topic may hold the queue until its next event, but the events in it and the waker are released now.
-impl Drop for Events {
-    fn drop(&mut self) {
-        let mut state = self.queue.lock();
-        state.closed = true;
-        let left = (std::mem::take(&mut state.events), state.waker.take(), state.history.take());
-        let writer = state.writer.take();
-        drop(state);
-
-        drop(left);
-        if let Some(writer) = writer {
-            writer.wake();
-        }
-    }
-}
-
-impl Stream for Events {
-    type Item = Event;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
-        self.queue.poll_pop(cx)
-    }
-}
+pub(crate) const UNCLAIMED_BYTES: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Queue {
@@ -128,6 +33,8 @@ pub(crate) struct State {
     /// Whether a `Lagged(None)` was dropped too, so that the count is unknown.
     missed_unknown: bool,
     total_missed: u64,
+    /// How many events the reader has taken.
+    taken: u64,
     /// How many events about the state the last coalescing has left. They do not count against the capacity.
     coalesced: usize,
     /// Nobody has taken the queue yet, and perhaps nobody will. Events that it misses until then do not mean that a
@@ -214,6 +121,37 @@ impl Queue {
         }
     }
 
+    /// Closes the queue, and drops its events. The topic may hold the queue until its next event, but the memory is released now.
+    pub(super) fn abandon(&self) {
+        let mut state = self.lock();
+        state.closed = true;
+        let left = (std::mem::take(&mut state.events), state.waker.take(), state.history.take());
+        let writer = state.writer.take();
+        drop(state);
+
+        drop(left);
+        if let Some(writer) = writer {
+            writer.wake();
+        }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().closed
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        let state = self.lock();
+        state.closed && state.is_empty()
+    }
+
+    pub(super) fn try_pop(&self) -> Option<Event> {
+        self.lock().pop()
+    }
+
+    pub(super) fn taken(&self) -> u64 {
+        self.lock().taken
+    }
+
     /// Waits until this many events fit, or the queue is empty. Returns false if it is closed.
     pub(crate) async fn wait_for_capacity(&self, events: usize) -> bool {
         std::future::poll_fn(|cx| {
@@ -253,7 +191,7 @@ impl Queue {
         self.lock().total_missed
     }
 
-    fn poll_pop(&self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
+    pub(super) fn poll_pop(&self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
         let mut state = self.lock();
         match state.pop() {
             Some(event) => Poll::Ready(Some(event)),
@@ -261,7 +199,7 @@ impl Queue {
         }
     }
 
-    fn poll_take(&self, cx: &mut Context<'_>, max: usize, into: &mut VecDeque<Event>) -> Poll<usize> {
+    pub(super) fn poll_take(&self, cx: &mut Context<'_>, max: usize, into: &mut VecDeque<Event>) -> Poll<usize> {
         let mut state = self.lock();
         let before = into.len();
         state.take(max, into);
@@ -273,6 +211,60 @@ impl Queue {
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unpoisoned()
+    }
+}
+
+/// For a [`super::Feed`], which waits for room instead of dropping events.
+impl Queue {
+    /// Whether the queue takes a live event. A queue with a history limits itself, and slows that history down.
+    pub(crate) fn has_room_for_live(&self) -> bool {
+        let state = self.lock();
+        let has_memory = !state.unclaimed || state.bytes < UNCLAIMED_BYTES;
+        state.history.is_some() || (state.events.len() < self.capacity && has_memory)
+    }
+
+    /// Whether the queue takes an event from the log. Such an event can wait there, so a slow reader costs little memory.
+    pub(crate) fn has_room_for_logged(&self) -> bool {
+        self.lock().has_room_for_logged(self.capacity)
+    }
+
+    /// Waits until the reader has made room for events from the log. Returns false if the queue is closed.
+    pub(crate) async fn wait_for_room(&self) -> bool {
+        std::future::poll_fn(|cx| {
+            let mut state = self.lock();
+            if state.closed || state.has_room_for_logged(self.capacity) {
+                return Poll::Ready(!state.closed);
+            }
+            state.writer = Some(cx.waker().clone());
+            Poll::Pending
+        })
+        .await
+    }
+
+    pub(crate) fn has_history(&self) -> bool {
+        self.lock().history.is_some()
+    }
+
+    /// Like [`Queue::push`], but it drops no event.
+    pub(crate) fn append(&self, event: Event) -> Option<Waker> {
+        let mut state = self.lock();
+        if !state.closed && !state.push_behind_history(&event, self.capacity) {
+            state.push_back(event);
+        }
+        state.waker.take()
+    }
+
+    /// The feed has had to drop so many events.
+    pub(crate) fn count_missed(&self, events: u64) {
+        self.lock().total_missed += events;
+    }
+
+    /// How many events the reader will have taken, at most, once it has all that are in the queue now.
+    pub(crate) fn end(&self) -> u64 {
+        let state = self.lock();
+        let deferred = state.history.as_ref().map_or(0, |history| history.deferred_events());
+        let has_report = state.missed > 0 || state.missed_unknown;
+        state.taken + u64::from(has_report) + state.events.len() as u64 + deferred
     }
 }
 
@@ -337,6 +329,10 @@ impl State {
         Queued { bytes: self.bytes + events * EVENT_OVERHEAD, events, is_claimed: !self.unclaimed }
     }
 
+    fn has_room_for_logged(&self, capacity: usize) -> bool {
+        self.events.len() < capacity && self.bytes < UNCLAIMED_BYTES
+    }
+
     fn reads_ahead(&self) -> bool {
         self.history.as_ref().is_some_and(|history| history.reads_ahead(self.memory()))
     }
@@ -387,6 +383,12 @@ impl State {
     }
 
     fn pop(&mut self) -> Option<Event> {
+        let event = self.pop_uncounted()?;
+        self.taken += 1;
+        Some(event)
+    }
+
+    fn pop_uncounted(&mut self) -> Option<Event> {
         let missed = std::mem::take(&mut self.missed);
         if std::mem::take(&mut self.missed_unknown) {
             return Some(Event::Lagged(None));

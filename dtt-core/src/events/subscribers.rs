@@ -6,6 +6,7 @@ use tokio::sync::{Notify, watch};
 
 use super::{
     event::Event,
+    feed::Feed,
     history::{HistoryLimits, HistoryLog, Source},
     queue::Queue,
 };
@@ -30,6 +31,8 @@ pub(crate) struct Subscribers {
 #[derive(Debug)]
 struct Inner {
     subscribers: Vec<Arc<Queue>>,
+    /// It fills one of those queues: that of the subscriber which resumes.
+    feed: Option<Arc<dyn Feed>>,
     /// The queues of the cursors that read the history. The log fills them.
     cursors: Vec<Weak<Queue>>,
     /// Whether the history that the program asked for is over.
@@ -55,7 +58,13 @@ impl Subscribers {
         membership: Arc<Membership>,
         duplicate_key: Option<DuplicateKey>,
     ) -> Self {
-        let inner = Mutex::new(Inner { subscribers: Vec::new(), cursors: Vec::new(), has_history: false, lagged: 0 });
+        let inner = Mutex::new(Inner {
+            subscribers: Vec::new(),
+            feed: None,
+            cursors: Vec::new(),
+            has_history: false,
+            lagged: 0,
+        });
         Self {
             inner,
             status: watch::Sender::new(Status::Open(TopicState::LookingUp)),
@@ -129,11 +138,25 @@ impl Subscribers {
             }
         }
 
-        let wakers: Vec<_> = inner.subscribers.iter().filter_map(|queue| queue.push(events)).collect();
+        let push = |queue: &Arc<Queue>| match &inner.feed {
+            Some(feed) if Arc::ptr_eq(feed.queue(), queue) => feed.offer(events),
+            _ => queue.push(events),
+        };
+        let wakers: Vec<_> = inner.subscribers.iter().filter_map(push).collect();
         drop(inner);
         for waker in wakers {
             waker.wake();
         }
+    }
+
+    /// From now on, the feed gets the events for its queue.
+    pub(crate) fn set_feed(&self, feed: Arc<dyn Feed>) {
+        self.lock().feed = Some(feed);
+    }
+
+    /// `None` if no subscriber resumes, or if that subscriber has ended.
+    pub(crate) fn feed(&self) -> Option<Arc<dyn Feed>> {
+        self.lock().feed.clone()
     }
 
     /// Whether this many events would make a reader miss something although it has kept up so far.
@@ -184,6 +207,7 @@ impl Subscribers {
             self.membership.close();
             // Set before the queues end: a reader whose queue ends finds the topic closed.
             self.status.send_replace(Status::Closing);
+            inner.feed = None;
             std::mem::take(&mut inner.subscribers)
         };
         for queue in &queues {
@@ -220,9 +244,12 @@ impl Subscribers {
 impl Inner {
     /// Drops queues that nobody holds anymore.
     fn remove_dropped(&mut self) {
+        let ended = self.feed.take_if(|feed| feed.queue().is_closed());
         let lagged = &mut self.lagged;
         self.subscribers.retain(|queue| {
-            let held = Arc::strong_count(queue) > 1;
+            // The topic keeps a feed whose subscriber has ended, since a binding may still mark that subscriber's last events.
+            let has_ended = ended.as_ref().is_some_and(|feed| Arc::ptr_eq(feed.queue(), queue));
+            let held = Arc::strong_count(queue) > 1 && !has_ended;
             if !held && !queue.is_unclaimed() {
                 *lagged += queue.total_missed();
             }

@@ -91,7 +91,14 @@ impl NodeCloser {
         self.topics.lock().unpoisoned().clone()
     }
 
-    /// Waits for the topics with this id that have begun to close.
+    /// No topic waits for an acknowledgment when it closes.
+    pub(super) fn end_waits(&self) {
+        for topic in self.topics() {
+            topic.end_wait();
+        }
+    }
+
+    /// Waits for the topics with this id that have begun to close. They make way for a new join, and wait for no acknowledgment.
     pub(super) async fn topic_closed(&self, id: &TopicId) {
         let closing: Vec<Closer> = self
             .topics
@@ -101,6 +108,9 @@ impl NodeCloser {
             .filter(|topic| topic.id == *id && topic.has_begun())
             .cloned()
             .collect();
+        for topic in &closing {
+            topic.end_wait();
+        }
         join_all(closing.into_iter().map(Closer::closed)).await;
     }
 
@@ -108,11 +118,15 @@ impl NodeCloser {
     pub(super) fn begin(self: &Arc<Self>) -> Closing {
         let is_first = self.advance(Stage::Draining);
         let topics = self.topics();
+        let mut delays = Vec::new();
+        let mut deliveries = Vec::new();
         let mut logs = Vec::new();
         let mut queues = Vec::new();
         let mut has_open_log = false;
         for stages in topics.iter().map(Closer::begin) {
             has_open_log |= stages.has_open_log;
+            delays.push(stages.delay);
+            deliveries.push(stages.delivery);
             logs.push(stages.log);
             queues.push(stages.queues);
         }
@@ -138,8 +152,14 @@ impl NodeCloser {
             (closer.release_folder)();
             results.into_iter().collect()
         };
-        let stages =
-            Stages { peers: peers.boxed(), log: log.boxed(), has_open_log, queues: join_all(queues).map(drop).boxed() };
+        let stages = Stages {
+            peers: peers.boxed(),
+            delay: Arc::new(move || delays.iter().filter_map(|delay| delay()).max()),
+            delivery: join_all(deliveries).map(|results| results.into_iter().collect()).boxed(),
+            log: log.boxed(),
+            has_open_log,
+            queues: join_all(queues).map(drop).boxed(),
+        };
         Closing::new(stages, self.close_timeout, self.runtime.clone())
     }
 
@@ -225,7 +245,14 @@ fn nodes() -> Vec<Arc<NodeCloser>> {
     NODES.lock().unpoisoned().iter().filter_map(Weak::upgrade).collect()
 }
 
-/// Not for programs: closes every node of a process that exits, each within its `close_timeout`. It also waits for the nodes that are
+/// Not for programs: the process exits because of an exception or a signal, so no topic waits for an acknowledgment when it closes.
+pub fn end_all_close_waits() {
+    for node in nodes() {
+        node.end_waits();
+    }
+}
+
+/// Not for programs: closes every node of a process that exits, as [`crate::Node::close`] does. It also waits for the nodes that are
 /// closing already. Blocks.
 pub fn close_all_nodes() {
     let closing: Vec<Closing> = nodes().iter().map(NodeCloser::begin).collect();

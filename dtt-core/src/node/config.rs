@@ -109,8 +109,9 @@ settings! {
         /// value.
         max_message_size: usize = "4KiB" within MESSAGE_SIZE;
         /// The timeout for closing a node or a topic, during which peers are notified and fetch the last large
-        /// payloads. Closing a log takes as long as the disk needs.
-        close_timeout: Duration = "2s";
+        /// payloads. Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for which
+        /// a topic without a log waits for an acknowledgment.
+        close_timeout: Duration = "2s" => is_close_timeout_given;
         /// Whether the node discovers members on the local network, and announces itself there (mDNS). Members
         /// recognize each other's topics. Anyone else on the network learns the node's id, addresses and number of
         /// topics, but not which topics.
@@ -161,6 +162,7 @@ settings! {
     hidden {
         secret_key: Option<SecretKey>;
         has_lasting_key: bool;
+        is_close_timeout_given: bool;
     }
 }
 

@@ -5,7 +5,7 @@ use iroh::EndpointId;
 use super::options::Options;
 use crate::{
     access::Sources,
-    config::TopicConfig,
+    config::{PositionOwner, TopicConfig},
     requests::{Handler, Request},
     wire::RotationHandle,
 };
@@ -24,6 +24,7 @@ pub struct JoinOptions {
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(crate) has_accents: bool,
     pub(crate) access: Sources,
+    pub(crate) position_owner: PositionOwner,
 }
 
 impl JoinOptions {
@@ -94,6 +95,13 @@ impl JoinOptions {
     /// A secret rotation that the application provides. All members of the topic must use the same one.
     pub fn rotation(mut self, rotation: RotationHandle) -> Self {
         self.rotation = Some(rotation);
+        self
+    }
+
+    /// Not for programs: lets the command open a program's log without moving that program's position.
+    #[doc(hidden)]
+    pub fn position_owner(mut self, owner: PositionOwner) -> Self {
+        self.position_owner = owner;
         self
     }
 

@@ -42,7 +42,7 @@ mod timers;
 
 #[cfg(feature = "net")]
 pub use self::{
-    closing::close_all_nodes,
+    closing::{close_all_nodes, end_all_close_waits},
     config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays},
     diagnosis::{Check, diagnose},
     folder::key_in_folder,

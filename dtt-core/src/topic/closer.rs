@@ -1,6 +1,9 @@
 //! Asks a topic's task to close the topic, and watches it do so.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicBool, Ordering},
+};
 
 use futures_util::FutureExt;
 use tokio::sync::watch;
@@ -8,17 +11,34 @@ use tokio_util::sync::CancellationToken;
 
 use super::parts::Parts;
 use crate::{
-    base::{closing::Stages, error::Result, sync::Unpoisoned},
+    base::{
+        closing::Stages,
+        error::{Error, Result},
+        sync::Unpoisoned,
+        time::Instant,
+    },
     wire::TopicId,
 };
 
 /// How far closing has come. The topic is closed when the channel is.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
+    pub(super) wait: Wait,
     /// Whether the topic has stopped waiting for its peers.
     pub(super) is_drained: bool,
+    /// Set together with `is_drained`, if no member has acknowledged the newest message or write.
+    pub(super) unacknowledged: Option<Error>,
     /// Set when the log has closed.
     pub(super) log: Option<Result<()>>,
+}
+
+/// The wait for an acknowledgment, as far as it may outlast `close_timeout`.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) enum Wait {
+    #[default]
+    NotBegun,
+    Running,
+    Ended(Instant),
 }
 
 /// What the program knows of its topic's end. It only advances.
@@ -38,10 +58,14 @@ pub(crate) struct Closer {
     pub(crate) id: TopicId,
     /// Canceled when closing begins.
     pub(super) requested: CancellationToken,
+    /// Canceling it ends the wait for an acknowledgment, and the rest of closing goes on.
+    pub(super) impatient: CancellationToken,
     /// Canceling it stops the topic at once.
     token: CancellationToken,
     has_log: bool,
     notice: Arc<Mutex<CloseNotice>>,
+    /// Whether a call of `close` has learned if the newest message and write were acknowledged.
+    is_delivery_reported: Arc<AtomicBool>,
     progress: watch::Receiver<Progress>,
 }
 
@@ -53,9 +77,11 @@ impl Closer {
         let closer = Self {
             id: *context.keys.topic_id(),
             requested: parts.token.child_token(),
+            impatient: CancellationToken::new(),
             token: parts.token.clone(),
             has_log: context.config.log().path().is_some(),
             notice: Arc::default(),
+            is_delivery_reported: Arc::default(),
             progress,
         };
         (closer, sender)
@@ -73,7 +99,37 @@ impl Closer {
         };
         let closer = self.clone();
         let log = async move { if has_open_log { closer.log_closed().await } else { Ok(()) } };
-        Stages { peers: peers.boxed(), log: log.boxed(), has_open_log, queues: self.clone().closed().boxed() }
+        let closer = self.clone();
+        let is_delivery_open = !self.has_log && !self.is_delivery_reported.load(Ordering::SeqCst);
+        let delivery = async move { if is_delivery_open { closer.report_delivery().await } else { Ok(()) } };
+        let closer = self.clone();
+        Stages {
+            peers: peers.boxed(),
+            delay: Arc::new(move || closer.delay()),
+            delivery: delivery.boxed(),
+            log: log.boxed(),
+            has_open_log,
+            queues: self.clone().closed().boxed(),
+        }
+    }
+
+    /// Closing does not wait for an acknowledgment, or not any longer.
+    pub(crate) fn end_wait(&self) {
+        self.impatient.cancel();
+    }
+
+    fn delay(&self) -> Option<Instant> {
+        match self.progress.borrow().wait {
+            Wait::NotBegun => None,
+            Wait::Running => Some(Instant::now()),
+            Wait::Ended(at) => Some(at),
+        }
+    }
+
+    async fn report_delivery(self) -> Result<()> {
+        self.clone().drained().await;
+        self.is_delivery_reported.store(true, Ordering::SeqCst);
+        self.progress.borrow().unacknowledged.clone().map_or(Ok(()), Err)
     }
 
     pub(super) fn notice(&self) -> CloseNotice {

@@ -139,9 +139,16 @@ impl Driver {
 
     /// Hands events to the subscribers, and what follows from them to the tracker. `messages`: the messages that came.
     async fn deliver(&mut self, mut batch: Vec<Event>, messages: Vec<Bytes>) {
+        let feed = self.parts.subscribers.feed();
         loop {
+            // The replica adds an entry to the log and its event to the outputs in one step. So if no event follows, all are delivered
+            // that belong to the entries up to here.
+            let log_end = feed.as_ref().map(|feed| feed.log_end());
             batch.extend(self.inbound.take_events(self.batch));
             if batch.is_empty() {
+                if let Some(reader) = feed.zip(log_end).and_then(|(feed, log_end)| feed.settle(log_end)) {
+                    reader.wake();
+                }
                 break;
             }
             self.deliver_batch(std::mem::take(&mut batch)).await;

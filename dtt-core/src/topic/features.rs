@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use super::{confirming::Confirming, named_readers::NamedReaders};
 use crate::{
     access::Access,
-    delivery::{Delivery, Publisher},
+    delivery::{Delivery, Publisher, Resumer},
     discovery::KeepersInLog,
     gossip::{Gossip, Sender},
     peers::{Control, Handlers},
@@ -33,6 +34,11 @@ pub(crate) struct Features {
     /// The log's last cursor before any peer was heard.
     pub(super) cursor_at_join: u64,
     pub(super) saved_keepers: Option<Arc<KeepersInLog>>,
+    /// Set if the log saves the position of the first subscriber.
+    pub(super) resumer: Option<Arc<Resumer>>,
+    pub(super) named_readers: NamedReaders,
+    /// Set if closing waits for an acknowledgment.
+    pub(super) confirming: Option<Confirming>,
 }
 
 impl Features {

@@ -31,9 +31,10 @@ use crate::{
         time::timeout,
     },
     config::{AddressHints, Protocol},
+    delivery::Resumer,
     dht::Dht,
     discovery::{Context, Keys, MessageHash, TopicState},
-    events::{Events, Queue, Status},
+    events::{Events, Feed, Queue, Status},
     stats::{DhtHealth, TopicStats},
     transport::address_ranking,
     wire::{TopicId, v2::Ticket},
@@ -178,8 +179,12 @@ impl Topic {
     /// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
     /// [`Lagged`](crate::Event::Lagged).
     ///
+    /// With a log, the topic's first subscriber resumes. It gets what the last run has left unhandled and what was published meanwhile,
+    /// flagged [`replayed`](crate::Message::replayed), and it reads from the log when it falls behind. An event counts as handled when
+    /// the program asks for the next one, or calls [`Events::mark_handled`]. So a message may come again, but none is skipped.
+    ///
     /// With the option `log.reader`, each subscriber is instead like one of [`Topic::subscribe_after`], and begins after
-    /// the cursor of the last [`Topic::commit`]. That is how a program resumes after a restart.
+    /// the cursor of the last [`Topic::commit`].
     ///
     /// # Examples
     ///
@@ -204,22 +209,28 @@ impl Topic {
     ///         _ => {}
     ///     }
     /// }
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # Ok(()) }
     /// ```
     pub fn subscribe(&self) -> Events {
         let first = self.first.lock().unpoisoned().take();
-        if let Some(events) = self.subscribe_as_reader() {
+        if let Some(events) = self.subscribe_as_reader().or_else(|| self.subscribe_and_resume()) {
             return events;
         }
         self.events(first.unwrap_or_else(|| self.inner.parts.subscribers.subscribe()))
     }
 
     /// Like a further call of [`Topic::subscribe`], also if there was no first one: for a library that reads beside the program.
-    /// It ignores `log.reader`.
+    /// It ignores `log.reader`, and never resumes.
     pub fn subscribe_beside(&self) -> Events {
         self.events(self.inner.parts.subscribers.subscribe())
+    }
+
+    /// `None` unless the topic has a log, and this is its first subscriber.
+    fn subscribe_and_resume(&self) -> Option<Events> {
+        let resumer = self.inner.outbound.features()?.resumer.clone().filter(Resumer::claim)?;
+        Some(self.events(resumer.queue().clone()).with_feed(resumer))
     }
 
     fn events(&self, queue: Arc<Queue>) -> Events {

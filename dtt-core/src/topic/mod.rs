@@ -3,9 +3,12 @@
 //! It offers the public `handle`, and owns the task (`driver`) that polls the features. `v2` puts them together.
 
 mod closer;
+mod confirming;
+mod draining;
 mod driver;
 mod features;
 mod handle;
+mod named_readers;
 mod parts;
 mod send_order;
 mod sync;
@@ -16,6 +19,7 @@ mod version;
 pub use self::handle::Topic;
 pub(crate) use self::{
     closer::Closer,
+    confirming::Wake,
     handle::{TopicSync, WeakTopic},
     parts::Parts,
     sync::SyncEnd,

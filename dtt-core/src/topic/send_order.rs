@@ -39,7 +39,7 @@ pub(super) fn end_turn() {
     let _ = PLACE.try_with(|place| place.leave());
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct SendOrder {
     pub(super) broadcasts: Arc<CallQueue>,
     pub(super) writes: Arc<CallQueue>,

@@ -8,3 +8,5 @@ pub(super) const READER_WAIT: Duration = Duration::from_millis(1);
 pub(super) const DRIVER_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a member that leaves a managed topic waits for others to take its last messages.
 pub(super) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a topic without a log that closes waits for an acknowledgment, after it last published or saw bytes move.
+pub(super) const ACKNOWLEDGMENT_WAIT: Duration = Duration::from_secs(30);

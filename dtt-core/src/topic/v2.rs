@@ -1,24 +1,26 @@
 //! Protocol version 2: puts delivery, presence and requests together on one gossip topic.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{
     FutureExt, StreamExt,
-    future::{self, BoxFuture, OptionFuture},
+    future::{BoxFuture, OptionFuture},
 };
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::Scope};
 
 use super::{
+    confirming::Confirming,
     features::Features,
+    named_readers::NamedReaders,
     parts::Parts,
     version::{Inbound, NodeServices, Outbound, Stack, Version},
 };
 use crate::{
     access::{Access, AccessState},
-    base::{error::Result, task, time::timeout},
-    delivery::{Accepted, DeliveryDriver, Gate, Publisher, SearchEvent},
+    base::{error::Result, task},
+    delivery::{Accepted, DeliveryDriver, Gate, Publisher, Resumer, SearchEvent},
     discovery::{
         KeepersInLog,
         findings::{Findings, KnownKeeper},
@@ -34,11 +36,6 @@ use crate::{
     wire::v2::TopicKeys,
 };
 
-/// The share of `close_timeout` in which others may still fetch payloads. The rest is for the `Disconnect`.
-const PAYLOAD_DRAIN_SHARE: f64 = 0.75;
-/// The share in which handlers may still answer. It is less, since the bindings then wait for those that closing cancels.
-const REQUEST_DRAIN_SHARE: f64 = 0.5;
-
 impl Version for TopicKeys {
     fn open<'a>(&'a self, parts: &'a Parts, node: NodeServices) -> BoxFuture<'a, Result<Stack>> {
         open(self.clone(), parts, node).boxed()
@@ -47,7 +44,15 @@ impl Version for TopicKeys {
 
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
-    let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources } = node;
+    let NodeServices {
+        gossip,
+        windows,
+        earlier_session,
+        has_lasting_key,
+        access_sources,
+        activity,
+        is_close_timeout_given,
+    } = node;
     let topic = *keys.topic_id();
     let config = &discovery.context.config;
     let key = &discovery.context.signing_key;
@@ -130,6 +135,10 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     if let Some(log) = delivery.log.clone() {
         subscribers.set_history_log(log);
     }
+    let resumer = delivery.log.as_ref().and_then(|log| Resumer::start(log, &subscribers, config, control.id()));
+    let confirms_on_close = delivery.log.is_none() && config.delivery().confirm_on_close();
+    let confirming =
+        confirms_on_close.then(|| Confirming { node: activity, is_close_timeout_given, is_sealed: false.into() });
     values.start(control.clone(), token.clone());
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers.clone(), policy, token));
     let driver = DeliveryDriver::new(
@@ -163,6 +172,9 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
             handlers,
             cursor_at_join,
             saved_keepers,
+            resumer,
+            named_readers: NamedReaders::default(),
+            confirming,
         }),
     })
 }
@@ -195,14 +207,6 @@ impl Outbound for Features {
     fn fill_stats(&self, stats: &mut TopicStats) {
         self.delivery.fill_stats(stats);
         self.values.fill_stats(stats);
-    }
-
-    fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {
-        self.publisher.end_joint_calls();
-        let [settles, drains] = [PAYLOAD_DRAIN_SHARE, REQUEST_DRAIN_SHARE].map(|part| close_timeout.mul_f64(part));
-        let saved = OptionFuture::from(self.saved_keepers.as_ref().map(|keepers| keepers.save()));
-        let settled = future::join3(self.delivery.settled(), self.values.hand_over(), saved);
-        future::join(timeout(settles, settled), timeout(drains, self.requests.drain())).map(drop).boxed()
     }
 
     fn close(&self) {

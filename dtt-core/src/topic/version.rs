@@ -1,18 +1,13 @@
 //! What differs between the versions of the protocol. A join chooses one [`Version`], and nothing asks for it afterward.
 
-use std::{
-    fmt::Debug,
-    future::{pending, ready},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fmt::Debug, future::pending, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture, stream::BoxStream};
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::Scope};
 
-use super::{features::Features, parts::Parts};
+use super::{confirming::Wake, features::Features, parts::Parts};
 use crate::{
     access::Sources,
     base::error::Result,
@@ -42,6 +37,8 @@ pub(crate) struct NodeServices {
     /// Whether the program has given the node its key.
     pub(crate) has_lasting_key: bool,
     pub(crate) access_sources: Sources,
+    pub(crate) activity: Arc<dyn Wake>,
+    pub(crate) is_close_timeout_given: bool,
 }
 
 /// A gossip subscription, with a version's two halves on top.
@@ -66,11 +63,6 @@ pub(crate) trait Outbound: Debug + Send + Sync {
     }
 
     fn fill_stats(&self, _stats: &mut TopicStats) {}
-
-    /// Begins to close, and waits for a part of `close_timeout` until others have what they need of this node.
-    fn drain(&self, _close_timeout: Duration) -> BoxFuture<'_, ()> {
-        ready(()).boxed()
-    }
 
     /// The topic's task has ended.
     fn close(&self) {}

@@ -26,7 +26,7 @@ use crate::{
         error::{Error, Result},
         sync::Unpoisoned,
         sync_report::SyncOutcome,
-        time::timeout,
+        time::{Instant, timeout},
     },
     config::TopicConfig,
     delivery::{Delivery, OpenLink, Purpose, Stamp},
@@ -73,6 +73,8 @@ struct State {
     machine: Machine,
     watches: Watches,
     wakeups: BTreeMap<Handle, Weak<Notify>>,
+    /// When [`Machine::write_steps`] last grew.
+    stepped_at: Instant,
 }
 
 impl Values {
@@ -99,7 +101,8 @@ impl Values {
         };
 
         let machine = Machine::new(config.values().size() as u64, role, interest);
-        let state = State { machine, watches: Watches::default(), wakeups: BTreeMap::new() }.into();
+        let state =
+            State { machine, watches: Watches::default(), wakeups: BTreeMap::new(), stepped_at: Instant::now() }.into();
         let values = Self {
             state,
             changed: Notify::new(),
@@ -120,8 +123,12 @@ impl Values {
         let mut readers = Vec::new();
         let mut tasks = Vec::new();
         let (result, is_changed) = {
-            let State { machine, watches, wakeups } = &mut *self.lock();
+            let State { machine, watches, wakeups, stepped_at } = &mut *self.lock();
+            let steps = machine.write_steps();
             let (result, is_changed) = machine.apply(input);
+            if machine.write_steps() != steps {
+                *stepped_at = Instant::now();
+            }
             if is_changed {
                 tasks.extend(machine.take_due().iter().filter_map(|handle| wakeups.get(handle)?.upgrade()));
             }
@@ -431,6 +438,23 @@ impl Values {
 
     pub(crate) fn has_receipts_for_all(&self) -> bool {
         self.read(Machine::has_receipts_for_all)
+    }
+
+    /// Whether each write has reached a member, which may be a leaf that reads.
+    pub(crate) fn are_writes_received(&self) -> bool {
+        self.read(Machine::are_writes_received)
+    }
+
+    /// Waits until that holds for the writes so far.
+    pub(crate) async fn writes_received(&self) {
+        if !self.are_writes_received() {
+            self.call(Goal::Receive).await;
+        }
+    }
+
+    /// For how long this node has neither written nor seen a further write arrive.
+    pub(crate) fn write_silence(&self) -> Duration {
+        self.lock().stepped_at.elapsed()
     }
 
     /// No answer comes once the topic has closed.

@@ -82,14 +82,14 @@ async fn messages_sent_just_before_leaving_arrive() {
         }
         // Half of the rounds close the node as well.
         if round % 2 == 0 {
-            one.close().await
+            one.close().await.unwrap()
         } else {
-            pair.nodes[0].close().await
+            pair.nodes[0].close().await.unwrap()
         }
         for n in 0..100 {
             hear(&mut events, format!("{round} {n}").as_bytes()).await;
         }
-        pair.nodes[1].close().await;
+        pair.nodes[1].close().await.unwrap();
     }
 }
 
@@ -109,7 +109,7 @@ async fn large_messages_sent_just_before_leaving_arrive() {
         for n in 0..10 {
             one.broadcast(vec![n; 1_000_000]).await.unwrap();
         }
-        one.close().await;
+        one.close().await.unwrap();
         let (mut came, mut is_there) = (Vec::new(), true);
         while is_there && came.len() < 10 {
             is_there = wait_for(&mut events, |event| match event {
@@ -220,10 +220,10 @@ async fn a_node_that_gives_up_a_join_is_nobodys_neighbor() {
         let other = node(&testnet).await;
         let topic = join(&other, "apart 0").await;
         topic.join_peers([pair.nodes[0].addr()]).await.unwrap();
-        topic.close().await;
+        topic.close().await.unwrap();
         until("only the other member is a neighbor", async || one.neighbors().len() == 1 && two.neighbors().len() == 1)
             .await;
-        other.close().await;
+        other.close().await.unwrap();
     }
     join_all(pair.nodes.iter().map(Node::close)).await;
 }
@@ -365,7 +365,7 @@ async fn streams_of_unknown_topics(protocol: &str) {
     // All of them may be under way before the node has counted them.
     let _ = within(60, flood).await;
     within(30, liar.connection.closed()).await;
-    node.close().await;
+    node.close().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -381,6 +381,6 @@ async fn the_largest_message_of_any_limit_arrives() {
         let content = vec![7; one.max_message_size()];
         one.broadcast(content.clone()).await.unwrap();
         hear(&mut events, &content).await;
-        tokio::join!(a.close(), b.close());
+        tokio::try_join!(a.close(), b.close()).unwrap();
     }
 }

@@ -48,7 +48,7 @@ async fn a_node_finds_its_neighbors_again_when_the_dht_is_gone() {
     joined(&topic).await;
     let found = other.stats().await.first_neighbors;
     assert_eq!((found.dht + found.came, found.remembered), (1, 0), "{found:?}");
-    other.close().await;
+    other.close().await.unwrap();
     drop((other, topic));
 
     let (config, entries) = (with_state(), testnet.bootstrap().to_vec());
@@ -72,7 +72,7 @@ async fn a_neighbor_is_remembered_although_the_node_closes_at_once() {
         let place = Place::new(&format!("at-once-{round}"));
         let (other, topic) = join(with_state(&testnet, &place)).await;
         joined(&topic).await;
-        other.close().await;
+        other.close().await.unwrap();
         let mut files = fs::read_dir(&place.0).unwrap().map(|file| file.unwrap().path());
         assert!(files.any(|file| file.extension().is_some_and(|ending| ending == "topic")), "round {round}");
     }

@@ -82,7 +82,7 @@ async fn a_blocked_rotation_does_not_keep_a_log_open() {
     let options = options(&testnet, Some(&folder.file("log"))).rotation(RotationHandle::new(Blocks(reports)));
     let _topic = node.join(NAME, SECRET, options).await.unwrap();
     calls.recv().await;
-    within(JOIN, node.close()).await;
+    within(JOIN, node.close()).await.unwrap();
     assert_eq!(std::fs::read_dir(&folder.0).unwrap().count(), 1);
 }
 
@@ -98,7 +98,7 @@ async fn a_log_is_shared_by_topics_and_by_no_other_process() {
         let message = next_message(&mut topic.subscribe_after(0).unwrap()).await;
         assert_eq!((&message.content[..], message.origin.unwrap().author), (text.as_bytes(), node.id()));
     }
-    one.close().await;
+    one.close().await.unwrap();
     let again = join("one").await.unwrap();
     assert_eq!(&next_message(&mut again.subscribe_after(0).unwrap()).await.content[..], b"one");
     let file = std::fs::read(&path).unwrap();
@@ -215,7 +215,7 @@ async fn a_full_log_reports_what_it_has_trimmed_and_its_file_stays_small() {
     for _ in 0..3000 {
         last = Some(topic.post(vec![0; 2100]).await.unwrap());
     }
-    topic.close().await;
+    topic.close().await.unwrap();
     let topic = a.join(NAME, SECRET, options).await.unwrap();
     let events = all(topic.stored_after(0).unwrap()).await;
     let Event::Missed { author, session, first, count } = events[0] else { panic!("{:?}", events[0]) };
@@ -250,7 +250,7 @@ async fn logs_of_0_1_0_3_open_whole() {
             );
             let rest = all(topic.stored_after(expected[0].0.unwrap()).unwrap()).await;
             assert_eq!(rest.len(), expected.len() - 1, "{name}: a saved cursor gets the rest, and no other event");
-            topic.close().await;
+            topic.close().await.unwrap();
             topics += 1;
         }
         assert_eq!(std::fs::metadata(folder.file(file)).unwrap().mode() & 0o777, 0o600);
@@ -302,7 +302,7 @@ async fn listed_logs_open_whole(version: &str) {
                     assert_eq!(read(cursor).await, events[index + 1..], "{name}, after {cursor}");
                 }
             }
-            topic.close().await;
+            topic.close().await.unwrap();
         }
     }
 }
@@ -369,7 +369,7 @@ async fn a_damaged_log_is_an_error_or_works() {
                 topic.broadcast("more").await.unwrap();
                 let mut events = topic.subscribe_after(0).unwrap();
                 let _ = tokio::time::timeout(Duration::from_millis(50), events.next_batch(9)).await;
-                within(60, topic.close()).await;
+                within(60, topic.close()).await.unwrap();
             }
             Err(error) => {
                 refused += 1;

@@ -241,7 +241,7 @@ async fn a_node_that_closes_one_topic_stays_a_neighbor_on_another() {
     }
     tokio::time::sleep(STOOD).await;
     let (mut left, mut stays) = (standing[0].subscribe(), standing[1].subscribe());
-    others.remove(0).close().await;
+    others.remove(0).close().await.unwrap();
     wait_for(&mut left, |event| (event == Event::NeighborDown(b.id())).then_some(())).await;
     others[0].broadcast("still here").await.unwrap();
     wait_for(&mut stays, |event| {
@@ -292,7 +292,7 @@ async fn a_topic_that_was_left_and_joined_again_on_the_same_node_has_its_neighbo
     let (b, first) = alone(&SecretKey::generate(), 0).await;
     let mut events = one.subscribe();
     join_until_met(&one, &first, b.addr()).await;
-    first.close().await;
+    first.close().await.unwrap();
     wait_for(&mut events, |event| (event == Event::NeighborDown(b.id())).then_some(())).await;
     // This join gets no answer, and nobody needs the connection, so it is closed after a while.
     one.join_peers([b.addr()]).await.unwrap();

@@ -29,7 +29,7 @@ async fn told(events: &mut Events) {
 
 /// Nothing of what came says that the key is in use. The topic ends with it, so that nothing can come later.
 async fn was_not_told(topic: &Topic, mut events: Events) {
-    topic.close().await;
+    topic.close().await.unwrap();
     while let Some(event) = events.next().await {
         assert_ne!(event, Event::KeyInUse);
     }
@@ -158,7 +158,7 @@ async fn a_process_that_is_gone_is_asked_for_but_is_no_other_process() {
     let one = join(&a, "again").await;
     until("the record stands", async || one.stats().stores > 0).await;
     let address = *a.addr().ip_addrs().next().unwrap();
-    a.close().await;
+    a.close().await.unwrap();
     drop((one, a));
     let mut in_its_place = None;
     until("the port is free", async || {

@@ -276,7 +276,7 @@ async fn bootstrap_names_that_do_not_resolve_are_tried_again() {
     let topic = join(&a, "nowhere").await;
     until("lookups end unanswered", async || topic.stats().lookups_unanswered >= 4).await;
     until("the store has failed", async || topic.stats().stores_failed >= 1).await;
-    within(5, topic.close()).await;
+    within(5, topic.close()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -335,7 +335,7 @@ fn patient(testnet: &Testnet) -> NodeConfig {
 async fn close_quickly(what: &str, node: &Node) {
     let limit = if std::env::var_os("DTT_DEADLINES").is_some() { Duration::from_secs(2) } else { node.close_timeout() };
     let start = Instant::now();
-    node.close().await;
+    node.close().await.unwrap();
     let took = start.elapsed();
     println!("deadline: {what}: {took:?} of {limit:?}");
     assert!(took < limit, "{what}: {took:?}");
@@ -354,7 +354,7 @@ async fn a_node_that_closes_right_after_its_last_neighbor_does_not_wait_for_it()
         within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
         chat(&one, &two).await;
         let (first, second) = if finder_first { (&b, &a) } else { (&a, &b) };
-        first.close().await;
+        first.close().await.unwrap();
         tokio::time::sleep(Duration::from_millis(pause)).await;
         close_quickly(&what, second).await;
     }

@@ -92,7 +92,7 @@ async fn a_topic_that_is_joined_again_begins_a_later_session() {
         let origin = message(&mut heard).await.origin.unwrap();
         assert!(origin.session > before && origin.number == 0, "{origin:?} after {before}");
         before = origin.session;
-        topic.close().await;
+        topic.close().await.unwrap();
     }
 }
 

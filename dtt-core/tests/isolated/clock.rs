@@ -28,7 +28,7 @@ async fn an_error_names_the_clock_if_others_are_at_another_time() {
             () = until(part, async || told().await.contains(part)) => {}
         }
         let text = told().await;
-        topic.close().await;
+        topic.close().await.unwrap();
         text
     };
     // Minutes may pass meanwhile.

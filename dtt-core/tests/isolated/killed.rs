@@ -191,7 +191,7 @@ async fn be_a_guest(bootstrap: &str, name: &str) {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     end.await.unwrap();
-    node.close().await;
+    node.close().await.unwrap();
     // Ends here, before the test runner prints a result that nobody reads.
     std::process::exit(0);
 }

@@ -221,6 +221,6 @@ async fn speak(bootstrap: &str) {
     }
     let Record { received, missed, wrong, .. } = record;
     println!("report {} {said} {received} {} {missed} {wrong}", node.id(), topic.stats().repaired);
-    node.close().await;
+    node.close().await.unwrap();
     std::process::exit(0);
 }

@@ -327,6 +327,11 @@ pub struct DeliveryConfig {
     /// keeper a lasting key. Default: none.
     #[uniffi(default = None)]
     pub keepers: Option<Vec<String>>,
+    /// Whether closing a topic without a log waits until another member has acknowledged the newest message and
+    /// write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+    /// Default: true. Since 0.2.0.
+    #[uniffi(default = None)]
+    pub confirm_on_close: Option<bool>,
 }
 
 impl Record for DeliveryConfig {
@@ -343,6 +348,7 @@ impl Record for DeliveryConfig {
         set(options, "delivery.publish_only", &self.publish_only)?;
         set(options, "delivery.slow_members", &self.slow_members)?;
         set(options, "delivery.batch_signatures", &self.batch_signatures)?;
+        set(options, "delivery.confirm_on_close", &self.confirm_on_close)?;
         Ok(())
     }
 
@@ -360,6 +366,7 @@ impl Record for DeliveryConfig {
             publish_only: get(options, "delivery.publish_only"),
             slow_members: get(options, "delivery.slow_members"),
             batch_signatures: get(options, "delivery.batch_signatures"),
+            confirm_on_close: get(options, "delivery.confirm_on_close"),
         }
     }
 }

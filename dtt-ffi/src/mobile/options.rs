@@ -136,7 +136,8 @@ pub struct NodeConfig {
     #[uniffi(default = None)]
     pub max_message_size: Option<u32>,
     /// The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-    /// Closing a log takes as long as the disk needs. Default: 2s.
+    /// Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+    /// which a topic without a log waits for an acknowledgment. Default: 2s.
     #[uniffi(default = None)]
     pub close_timeout: Option<Millis>,
     /// Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize

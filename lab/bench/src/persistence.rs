@@ -124,10 +124,10 @@ async fn away(folder: &Folder) -> Result<()> {
     tokio::try_join!(one.joined(), two.joined(), three.joined())?;
     say(&one, 10).await?;
     let cursor = hear(&mut three.subscribe_after(0)?, 10).await?;
-    leaves.close().await;
+    leaves.close().await?;
     say(&one, AWAY).await?;
     hear(&mut two.subscribe_after(0)?, AWAY + 10).await?;
-    author.close().await;
+    author.close().await?;
     let begin = Instant::now();
     let (_back, three) = member(&testnet, Some(folder.0.join("g"))).await?;
     let mut events = three.subscribe_after(cursor)?;
@@ -162,7 +162,7 @@ async fn many(folder: &Folder) -> Result<()> {
     {
         let (node, topic) = member(&testnet, Some(path.clone())).await?;
         say(&topic, MANY).await?;
-        node.close().await;
+        node.close().await?;
     }
     let size = std::fs::metadata(&path)?.len() as f64 / 1e6;
     let (_other, other) = member(&testnet, None).await?;
@@ -213,7 +213,7 @@ pub(crate) async fn start(bootstrap: &str, path: &str) -> Result<()> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let memory = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
     println!("{seconds} {}", memory.trim().trim_end_matches(" kB").parse::<f64>()? / 1e3);
-    node.close().await;
+    node.close().await?;
     Ok(())
 }
 

@@ -81,7 +81,7 @@ pub(crate) async fn members() -> Result<Speed> {
         anyhow::Ok(())
     });
     let speed = measure(Way::Member(one.clone(), b.id())).await;
-    tokio::join!(a.close(), b.close());
+    tokio::try_join!(a.close(), b.close())?;
     answers.await??;
     speed
 }

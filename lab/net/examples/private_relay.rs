@@ -87,8 +87,8 @@ async fn exchange(folder: &Path) -> Result<()> {
         }
     }
 
-    guest.close().await;
-    host.close().await;
+    guest.close().await?;
+    host.close().await?;
     Ok(())
 }
 

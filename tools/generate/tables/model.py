@@ -26,6 +26,7 @@ APPENDED = [
     "values.keys",
     "dir",
     "log.reader",
+    "delivery.confirm_on_close",
 ]
 #: The fields of a node's options that are not in the table.
 TOPICS_DOC = "The options of topics that are joined without options of their own, the DHT's among them."

@@ -11,6 +11,7 @@ mod keepers;
 mod leaves;
 mod legacy;
 mod linking;
+mod newest;
 mod receiving;
 mod routing;
 mod searching;
@@ -29,7 +30,7 @@ use std::{
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
-use self::values::Replay;
+use self::{newest::Newest, values::Replay};
 use super::{
     catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
@@ -76,6 +77,7 @@ pub(crate) struct Replica {
     /// When this leaf's host last stored one of its messages.
     host_stored_at: Millis,
     unreceived: Unreceived,
+    newest: Newest,
     download_reports: DownloadReports,
     routes: Routes,
     startup: Startup,
@@ -205,6 +207,7 @@ impl Replica {
             ledger: Ledger::new(config),
             host_stored_at: 0,
             unreceived: Unreceived::default(),
+            newest: Newest::default(),
             download_reports: DownloadReports::default(),
             routes: Routes::default(),
             startup: Startup::new(delivery.history()),
@@ -325,6 +328,7 @@ impl Replica {
         self.index.publish(self.now, id, number, message);
         self.unreceived.note_published(self.now, number, self.index.backlog.has_neighbors());
         self.note_publication();
+        self.note_newest();
         if number == 0 {
             self.share_address();
         }

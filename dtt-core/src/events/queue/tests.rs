@@ -6,7 +6,10 @@ use std::{
 use futures_util::FutureExt;
 
 use super::*;
-use crate::{discovery::TopicState, events::Message};
+use crate::{
+    discovery::TopicState,
+    events::{Events, Message},
+};
 
 fn state(n: usize) -> Event {
     Event::StateChanged([TopicState::LookingUp, TopicState::Joined, TopicState::Alone][n % 3])

@@ -3,7 +3,10 @@
 
 use std::{net::SocketAddr, pin::pin, sync::Weak, time::Duration};
 
-use futures_util::future::{OptionFuture, join_all, select};
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, OptionFuture, join_all, select},
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +20,7 @@ use crate::{
     },
     dht::Dht,
     node::{closing::is_taken, timers},
-    topic::{SyncEnd, Topic, TopicSync, WeakTopic},
+    topic::{SyncEnd, Topic, TopicSync, Wake, WeakTopic},
 };
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -62,6 +65,20 @@ impl Activity {
     /// Ready once the change to this generation must not wait for peers any longer.
     async fn hurry(&self, number: u64) {
         let _ = self.urgent.subscribe().wait_for(|urgent| *urgent >= number).await;
+    }
+}
+
+impl Wake for Activity {
+    fn while_active<'a>(&'a self, work: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
+        async move {
+            let syncing = Syncing::begin(self);
+            tokio::select! {
+                biased;
+                () = syncing.interrupted() => {}
+                () = work => {}
+            }
+        }
+        .boxed()
     }
 }
 
@@ -196,8 +213,8 @@ impl Node {
     ///     }
     /// };
     /// assert_eq!(report.outcome, SyncOutcome::Complete);
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # std::fs::remove_dir_all(folder)?;
     /// # Ok(()) }
     /// ```

@@ -67,8 +67,8 @@ impl Node {
     /// hers.joined().await?;
     /// assert!(hers.neighbors().contains(&bob.id()));
     ///
-    /// alice.close().await;
-    /// bob.close().await;
+    /// alice.close().await?;
+    /// bob.close().await?;
     /// # Ok(()) }
     /// ```
     pub async fn join(
@@ -260,6 +260,8 @@ impl Node {
             earlier_session,
             has_lasting_key: inner.config.has_lasting_key,
             access_sources,
+            activity: Arc::new(inner.activity.clone()),
+            is_close_timeout_given: inner.config.is_close_timeout_given,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let close_timeout = inner.config.close_timeout();
@@ -293,6 +295,8 @@ impl Node {
             None => own.clone(),
         };
         let config = self.inner.config.limit_neighbors(options.options.clone().over(config));
+        let log = config.log().clone().with_position_owner(options.position_owner);
+        let config = config.to_builder().log(log).build();
         config.check_role()?;
         platform::check_topic(&config)?;
         let folder = self.inner.folder.as_ref().map_or(Path::new(""), |folder| folder.path());

@@ -307,7 +307,7 @@ mod tests {
         }
         // The tunnel that has ended frees its slot.
         let (_send, mut frames) = dialer.insist(member).await;
-        topics[0].close().await;
+        topics[0].close().await.unwrap();
         assert!(!matches!(frames.next().await, Some(Ok(_))));
     }
 }

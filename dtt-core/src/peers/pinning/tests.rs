@@ -299,7 +299,7 @@ async fn report_delays(pinning: &Pinning, leaves: usize) -> Vec<Duration> {
 async fn all_leaves_learn_a_new_address_within_a_minute_but_not_together() {
     let keeper = node(true).await;
     let pinning = keeper.pinning().unwrap();
-    keeper.close().await;
+    keeper.close().await.unwrap();
     tokio::time::pause();
 
     // Tokio rounds each timer up to a millisecond.
@@ -382,7 +382,7 @@ async fn a_removal_applies_to_a_pinned_connection() {
     hers.remove(guest.id()).await.unwrap();
     assert!(his.request(owner.id(), "after", PATIENCE).await.is_err());
 
-    guest.close().await;
-    owner.close().await;
+    guest.close().await.unwrap();
+    owner.close().await.unwrap();
     std::fs::remove_dir_all(&folder).unwrap();
 }

@@ -1,11 +1,14 @@
 //! The write-ahead log of a node's own messages and values. Nobody else has them yet, so each is handed to the operating system before it is
 //! published. That costs no fsync, and survives the process. The journal is emptied when the database has all of it.
+//!
+//! The readers' resume points take the same way, for the same reason.
 
 use std::{
     io,
     path::{Path, PathBuf},
 };
 
+use super::position::ResumePoints;
 use crate::{
     base::random,
     store::{
@@ -32,16 +35,22 @@ pub(super) struct Journal {
     pub(super) last: u64,
     /// The serial number of the last change of values that it covers.
     pub(super) last_value: u64,
+    /// The newest resume points that it has got since the last commit.
+    resume_points: Option<ResumePoints>,
 }
 
 #[derive(Debug)]
 pub(super) enum Journaled {
     Entry(Entry),
     Value(ValueRow),
+    ResumePoints(ResumePoints),
 }
 
 impl Journaled {
     fn from_bytes(bytes: Vec<u8>) -> Option<Self> {
+        if let Some(points) = ResumePoints::from_bytes(&bytes) {
+            return Some(Self::ResumePoints(points));
+        }
         ValueRow::from_bytes(&bytes).map(Self::Value).or_else(|| Entry::from_bytes(bytes).map(Self::Entry))
     }
 }
@@ -113,7 +122,7 @@ impl Journal {
             },
             None => None,
         };
-        Ok((Self { path, file, named, last: 0, last_value: 0 }, recovered))
+        Ok((Self { path, file, named, last: 0, last_value: 0, resume_points: None }, recovered))
     }
 
     /// Makes the file anew if it is not open or not in its place, provided that the database has all of it up to `on_disk`. Returns the
@@ -160,17 +169,32 @@ impl Journal {
         appended
     }
 
+    /// Appends the points, if the disk takes them. Otherwise they wait for the next commit, and a crash repeats some messages.
+    pub(super) fn note_resume_points(&mut self, key: &LogKey, points: ResumePoints) {
+        self.resume_points = Some(points);
+        if let Err(error) = self.append(key, &[points.to_bytes()]) {
+            tracing::debug!(target: "dtt::topic", %error, "the journal does not take the reader's position");
+        }
+    }
+
     pub(super) fn takes_writes(&self) -> bool {
         self.file.as_ref().is_some_and(|file| file.is_in_place() && file.probe(PROBE_BYTES).is_ok())
     }
 
     /// Empties the journal if it is committed. Records that survive a failure here replay as harmless duplicates.
-    pub(super) fn checkpoint(&mut self, on_disk: OnDisk) -> io::Result<()> {
+    pub(super) fn checkpoint(&mut self, key: &LogKey, on_disk: OnDisk, committed: ResumePoints) -> io::Result<()> {
         let is_committed = self.is_within(on_disk);
         if let Some(file) = self.file.as_mut().filter(|file| file.len() > 0 && is_committed)
             && file.is_in_place()
         {
             file.truncate()?;
+
+            // A reader usually handles a message during the very commit that writes the message.
+            let mut points = committed;
+            points.merge(self.resume_points.take().unwrap_or_default(), u64::MAX);
+            if points != committed {
+                self.note_resume_points(key, points);
+            }
         }
         Ok(())
     }

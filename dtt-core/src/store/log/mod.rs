@@ -6,6 +6,7 @@
 mod backup;
 mod checking;
 mod closing;
+mod committing;
 mod cursors;
 mod journal;
 mod keepers;
@@ -20,6 +21,7 @@ mod records;
 mod recovery;
 mod repair;
 mod replicated;
+mod resuming;
 mod retention;
 mod serving;
 #[cfg(test)]

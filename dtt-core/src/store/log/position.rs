@@ -1,117 +1,90 @@
-//! The position of the reader that `log.reader` names.
-//!
-//! It is a row of the table `dtt log`, which earlier releases keep without reading it. A named record would change the file's format and how
-//! it is recovered, and would need a checkpoint for each commit. The row goes through the redo log, behind the entries that it refers to. So
-//! whatever is lost, the position is never ahead of them, and losing the position only repeats messages.
+//! How far the readers of a log have come. `committing.rs` and `resuming.rs` save these positions.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Mutex, atomic::AtomicU64};
 
-use super::topic_log::Log;
-use crate::{
-    base::{
-        error::{self, Error},
-        sync::Unpoisoned,
-        task,
-    },
-    store::files::{
-        error::Result,
-        schema::{self, Change, METADATA, Name, READER, RowChange},
-        tables::Tables,
-    },
-    wire::LogKey,
-};
+use bytes::{Buf, BufMut};
+use serde::{Deserialize, Serialize};
 
-/// Stands for a row that cannot be decrypted. No log assigns this cursor, so the reader gets `Lagged` and then the whole log.
-const UNKNOWN: u64 = u64::MAX;
+use crate::{base::timeline::Millis, config::PositionOwner, store::files::schema::Name, wire::LogKey};
 
+/// The position of the reader that `log.reader` names.
 #[derive(Debug)]
-pub(super) struct Position {
-    name: Name,
+pub(super) struct NamedPosition {
+    pub(super) name: Name,
+    /// How many calls of `commit` there have been. The count numbers the calls.
+    pub(super) calls: AtomicU64,
+    /// The latest call that is ready to be saved.
+    pub(super) newest: Mutex<Commit>,
     /// What the file has.
-    saved: Mutex<u64>,
+    pub(super) saved: Mutex<Commit>,
+    /// Held by the one call that writes, so that the others wait without a thread.
+    pub(super) turn: tokio::sync::Mutex<()>,
 }
 
-impl Position {
+/// A call of `commit`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Commit {
+    pub(super) call: u64,
+    pub(super) cursor: u64,
+}
+
+impl NamedPosition {
     pub(super) fn new(reader: &str, key: &LogKey) -> Self {
         // No session, record or value has this number.
         let name = key.name_of(blake3::hash(reader.as_bytes()).as_bytes(), u64::MAX - 1, false);
-        Self { name, saved: Mutex::new(0) }
+        Self { name, calls: 0.into(), newest: Mutex::default(), saved: Mutex::default(), turn: Default::default() }
     }
 }
 
-impl Log {
-    /// The cursor of the reader's last commit, or 0 if there was none. `None` if the topic has no reader.
-    pub(crate) fn position(&self) -> Option<u64> {
-        self.position.as_ref().map(|position| *position.saved.lock().unpoisoned())
-    }
+/// Where the first subscriber of the next run begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ResumePoint {
+    /// The program has handled all that it is owed up to this position.
+    pub(crate) cursor: u64,
+    /// The program is owed the messages that were published after this Unix time, by this node's clock.
+    pub(crate) since: Millis,
+}
 
-    /// Saves the reader's position durably. While the node is suspended it waits, since such a node must not lock the file.
-    pub(crate) async fn commit_position(self: &Arc<Self>, cursor: u64) -> error::Result<()> {
-        loop {
-            self.resumed().await;
-            if self.lock().ending.is_some() {
-                return Err(Error::Closed("the topic"));
-            }
-            if !self.reader().has_cursor(cursor) {
-                return Err(Error::argument("cursor", format!("{cursor} is given, which is no cursor of this log")));
-            }
-            // After a crash, a position that is not on disk is assigned anew.
-            if self.status.borrow().on_disk < cursor {
-                self.flush().await?;
-            }
+/// The command has a point of its own, so that looking at a program's log takes no message from that program.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ResumePoints {
+    pub(super) program: Option<ResumePoint>,
+    pub(super) command: Option<ResumePoint>,
+}
 
-            let log = self.clone();
-            if task::blocking(move || log.try_commit_position(cursor)).await.ok_or(Error::Closed("the topic"))?? {
-                return Ok(());
-            }
+/// The first byte of a journal's record with [`ResumePoints`]. No entry and no value begins with this bit.
+const RESUME_POINTS: u8 = 64;
+
+impl ResumePoints {
+    pub(super) fn of(&mut self, owner: PositionOwner) -> Option<&mut Option<ResumePoint>> {
+        match owner {
+            PositionOwner::Program => Some(&mut self.program),
+            PositionOwner::Command => Some(&mut self.command),
+            PositionOwner::Nobody => None,
         }
     }
 
-    /// Returns false if the node was suspended meanwhile. Blocks.
-    fn try_commit_position(self: &Arc<Self>, cursor: u64) -> error::Result<bool> {
-        let _no_commit = self.step.lock().unpoisoned();
-        if self.file.is_released() {
-            let status = self.status.borrow();
-            return match &status.failure {
-                _ if status.is_closed => Err(Error::Closed("the topic")),
-                Some(failure) if !status.waits_for_resume() => Err(self.error(failure)),
-                _ => Ok(false),
-            };
+    /// Takes in points that were noted elsewhere. `last` is the last position that those points can have in common with this log: a
+    /// later one was never on disk, and is assigned anew.
+    pub(super) fn merge(&mut self, other: Self, last: u64) {
+        for (own, other) in [(&mut self.program, other.program), (&mut self.command, other.command)] {
+            let Some(other) = other else { continue };
+            let cursor = other.cursor.min(last);
+            let point = own.get_or_insert(ResumePoint { cursor, ..other });
+            point.cursor = point.cursor.max(cursor);
         }
-
-        let written = self.with_repair(|| self.file.with(|tables| self.write_position(tables, cursor)));
-        if let Err(problem) = &written {
-            self.file.recover();
-            self.note_refused_write(problem);
-        }
-        written.map(|()| true).map_err(|problem| self.error(&problem))
     }
 
-    fn write_position(&self, tables: &Tables, cursor: u64) -> Result<()> {
-        let Some(position) = &self.position else { return Ok(()) };
-        let row = RowChange::new(METADATA, self.key_of(position), Some(self.seal(&position.name, &cursor)));
-        tables.database.write(&Change::Rows(vec![row]))?;
-
-        *position.saved.lock().unpoisoned() = cursor;
-        Ok(())
+    /// `spec/files.md` has the format.
+    pub(super) fn to_bytes(self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        bytes.put_u8(RESUME_POINTS);
+        bytes.extend(postcard::to_allocvec(&self).unwrap_or_default());
+        bytes
     }
 
-    /// Reads the position from the file. Another process may have changed it during a suspension. Blocks.
-    pub(super) fn load_position(&self, tables: &Tables) -> Result<()> {
-        let Some(position) = &self.position else { return Ok(()) };
-        let sealed = tables.get(METADATA, &self.key_of(position))?;
-        let saved = sealed.map_or(0, |sealed| self.open_value(&position.name, &sealed).unwrap_or(UNKNOWN));
-
-        *position.saved.lock().unpoisoned() = saved;
-        Ok(())
-    }
-
-    /// Writes the position from memory into a file that was rebuilt. Blocks.
-    pub(super) fn restore_position(&self, tables: &Tables) -> Result<()> {
-        self.position().map_or(Ok(()), |cursor| self.write_position(tables, cursor))
-    }
-
-    fn key_of(&self, position: &Position) -> Vec<u8> {
-        schema::key(&[READER, &self.file.topic, &position.name])
+    pub(super) fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
+        bytes.try_get_u8().ok().filter(|kind| *kind == RESUME_POINTS)?;
+        postcard::from_bytes(bytes).ok()
     }
 }

@@ -208,6 +208,13 @@ impl LogReader {
         self.with_snapshot(move |reader, snapshot| reader.read_from(snapshot, resumed_at, after, last)).await
     }
 
+    /// The next entry after a position, if all entries after that position are in memory. The entry may be pending.
+    pub(crate) fn cached_after(&self, after: u64) -> Option<(u64, Entry)> {
+        let state = self.log.lock();
+        let next = state.cache.partition_point(|(position, _)| *position <= after);
+        state.cache.get(next).filter(|_| after >= state.cached_after).cloned()
+    }
+
     /// Removes the entries that no longer await repair from the list. Returns their messages, unless they were trimmed.
     pub(crate) async fn take_repaired(&self, damaged: &mut Vec<Damaged>) -> Vec<Stored> {
         let mut repaired = Vec::new();
@@ -279,6 +286,11 @@ impl LogReader {
         // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
         if entries.len() as u64 != reached - after {
             let state = self.log.lock();
+            // The snapshot may still have the end of a range that the index has trimmed. A gap has the position of its last entry, so
+            // those messages would come before the report of their predecessors.
+            let is_trimmed = |(id, number)| state.held.session(&id).is_some_and(|it| it.trimmed.contains(number));
+            entries.retain(|(_, entry)| !matches!(entry, Some(Entry::Message(it)) if it.id().is_some_and(is_trimmed)));
+
             if after < state.progress.forgotten {
                 entries.push((after, None));
             }

@@ -9,7 +9,7 @@ use super::{
     cursors::Runs,
     journal::{self, Journal, Journaled},
     migration,
-    position::Position,
+    position::{NamedPosition, ResumePoint, ResumePoints},
     topic_log::{Log, Progress, State, Status},
 };
 use crate::{
@@ -57,7 +57,9 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
 
     let log = Arc::new(Log {
         work: file.work(),
-        position: config.reader().as_ref().map(|reader| Position::new(reader, &key)),
+        position: config.reader().as_ref().map(|reader| NamedPosition::new(reader, &key)),
+        position_owner: config.position_owner(),
+        first_reach: Default::default(),
         file,
         key,
         keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
@@ -150,6 +152,7 @@ impl Recovery<'_> {
             self.report(losses.join(", and "));
         }
 
+        let on_disk = log.status.borrow().on_disk;
         stranded.sort_unstable();
         for entry in stranded.iter().filter_map(|(position, sealed)| log.decrypt_entry(*position, sealed)) {
             self.add(entry, true);
@@ -157,8 +160,16 @@ impl Recovery<'_> {
 
         for records in journals.into_iter().map(|journal| journal.records) {
             let mut is_damaged = false;
-            for record in records {
+            let mut follows_damage = false;
+            for mut record in records {
+                record.follows_damage |= std::mem::take(&mut follows_damage);
                 let entry = match record.value {
+                    Journaled::ResumePoints(points) => {
+                        // Whether the damage has cost a message shows only at the next message.
+                        follows_damage = record.follows_damage;
+                        log.update_progress(|progress| progress.resume_points.merge(points, on_disk));
+                        continue;
+                    }
                     Journaled::Entry(entry) => entry,
                     Journaled::Value(row) => {
                         is_damaged |= log.lock().values.recover(row) && record.follows_damage;
@@ -250,6 +261,7 @@ impl Recovery<'_> {
             return Err(StoreError::Replaced { was_suspended: true });
         }
         let on_disk = loaded.runs.last();
+        let was_on_disk = self.log.status.borrow().on_disk;
         let lagged_at = loaded.progress.lagged_at;
         loaded.index_changes.sessions = self.log.index(|held| {
             let is_new = |id: &&SessionId| held.session(id) != loaded.held.session(id);
@@ -260,6 +272,9 @@ impl Recovery<'_> {
             let state = &mut *self.log.lock();
             // The other process has gone on from the file's time, so the suspension would make its entries too old.
             loaded.loaded_ms = self.log.running_ms();
+            let saved_points = loaded.progress.resume_points;
+            loaded.progress.resume_points.merge(state.progress.resume_points, was_on_disk);
+            loaded.unwritten.progress |= loaded.progress.resume_points != saved_points;
             loaded.values.resume(std::mem::take(&mut state.values));
             // These fields describe this process, so the file cannot supply them: where the log ended when this process opened the log, the
             // confirmed clock, the damage counted so far, and a pending request to close or delete.
@@ -295,6 +310,7 @@ impl Recovery<'_> {
         let has_all_sessions =
             self.load_sessions(tables, &mut state, progress.as_ref().map_or(0, |it| it.session_count))?;
         let is_whole = has_all_sessions && progress.is_some();
+        let lacks_progress = progress.is_none();
         let is_format_1 = migration::is_unmigrated(progress.as_ref(), runs.as_ref()) && state.held.sessions.is_empty();
 
         state.metadata = tables.metadata(topic)?;
@@ -326,6 +342,14 @@ impl Recovery<'_> {
             if state.runs.between(state.last_removed(), last).next().is_some_and(|it| it < state.first) {
                 state.progress.forgotten = last.min(state.first - 1);
             }
+        }
+
+        if lacks_progress && bounds.is_some() && !is_format_1 {
+            // The resume points are lost with the record. Without any, a reader would begin anew, and skip its backlog in silence.
+            let point = Some(ResumePoint { cursor: last, since: self.log.now(&state) });
+            state.progress.resume_points = ResumePoints { program: point, command: point };
+            state.progress.lagged_at = Some(last);
+            state.unwritten.progress = true;
         }
 
         let mut index = LoadedIndex::Intact;

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use super::{
     cursors::Runs,
     journal::Journal,
-    position::Position,
+    position::{NamedPosition, ResumePoints},
     retention::{Retention, Time},
     value_index::ValueIndex,
 };
@@ -31,6 +31,7 @@ use crate::{
         timeline::Millis,
         trailing,
     },
+    config::PositionOwner,
     store::{
         budget::Budget,
         files::{
@@ -66,7 +67,11 @@ pub(crate) struct Log {
     /// The option `log.outbox`.
     pub(super) is_outbox: bool,
     /// The option `log.reader`.
-    pub(super) position: Option<Position>,
+    pub(super) position: Option<NamedPosition>,
+    /// Whose resume point this process reads and moves.
+    pub(super) position_owner: PositionOwner,
+    /// Set if this run has created that point: how far the point reaches back from the opening of the log. Locked after `state`.
+    pub(super) first_reach: Mutex<Option<Millis>>,
     pub(crate) clock: MessageClock,
     /// Held for a step of the writer, and locked before all else.
     pub(super) step: Mutex<()>,
@@ -159,6 +164,8 @@ pub(crate) struct Progress {
     /// Whether a keeper has ever caught up on values with this log. `None` if an earlier release has written this.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) has_caught_up_on_values: Option<bool>,
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) resume_points: ResumePoints,
 }
 
 /// What this node has written, and no member has confirmed.
@@ -194,7 +201,7 @@ pub(crate) struct State {
     pub(super) pending_bytes: u64,
     /// The positions of the messages that are not on disk yet, including those of a commit in progress.
     pub(super) pending_messages: VecDeque<u64>,
-    /// The entries on disk after `cached_after`, for readers that keep up.
+    /// The entries after `cached_after`, for readers that keep up. It includes all pending entries, apart from repairs.
     pub(crate) cache: VecDeque<(u64, Entry)>,
     pub(super) cache_bytes: usize,
     pub(super) cached_after: u64,
@@ -428,6 +435,11 @@ impl Log {
 
     fn queue(&self, state: &mut State, position: u64, session_id: SessionId, entry: Entry) {
         state.pending_bytes += entry.size() as u64;
+        // A repaired entry has an old position.
+        if position > state.cache.back().map_or(state.cached_after, |(last, _)| *last) {
+            state.cache_bytes += entry.size();
+            state.cache.push_back((position, entry.clone()));
+        }
         state.unwritten.entries.push((position, entry));
         state.unwritten.sessions.insert(session_id);
         self.work.notify_one();
@@ -569,6 +581,7 @@ impl Log {
             state.progress.retention.postpone(step_ms);
             state.progress.retention.confirm(reading + self.running_ms());
             if state.confirmed_ms.replace(reading).is_none() {
+                self.redate_resume_point(&mut state);
                 self.work.notify_one();
             }
         }

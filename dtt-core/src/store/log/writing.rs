@@ -276,7 +276,7 @@ impl Writer {
     /// Commits all pending changes. On failure they stay pending.
     pub(super) fn commit_with(&self, write: impl FnOnce(Changes) -> Result<()>) -> Result<Commit> {
         let values_on_disk = self.log.status.borrow().values_on_disk;
-        let (unwritten, values, mut changes, last) = {
+        let (unwritten, values, mut changes, last, points) = {
             let state = &mut *self.log.lock();
             let has_values = state.values.serial > values_on_disk;
             let has_sessions = !state.held.sessions.is_empty() || !state.unwritten.sessions.is_empty();
@@ -290,7 +290,7 @@ impl Writer {
             state.note_unconfirmed(&unwritten.sessions);
             let changes = self.changes(state, &unwritten);
             let last = OnDisk { position: state.runs.last(), value: state.values.serial };
-            (unwritten, std::mem::take(&mut state.values.unwritten), changes, last)
+            (unwritten, std::mem::take(&mut state.values.unwritten), changes, last, state.progress.resume_points)
         };
 
         changes.values = self.log.values().seal(&values);
@@ -313,10 +313,10 @@ impl Writer {
             return Err(problem);
         }
 
-        if let Err(error) = self.log.journal.lock().unpoisoned().checkpoint(last) {
+        if let Err(error) = self.log.journal.lock().unpoisoned().checkpoint(&self.log.key, last, points) {
             self.log.note_refused_write(&error.into());
         }
-        self.cache(unwritten);
+        self.note_written(unwritten, last.position);
         self.log.status.send_if_modified(|status| {
             debug_assert!(status.on_disk <= last.position, "no cursor is taken back");
             let is_new = (status.on_disk, status.values_on_disk) != (last.position, last.value);
@@ -357,7 +357,7 @@ impl Writer {
         }
     }
 
-    fn cache(&self, written: Unwritten) {
+    fn note_written(&self, written: Unwritten, last: u64) {
         let mut state = self.log.lock();
         state.index_changes.sessions.extend(written.sessions);
         for (position, entry) in written.entries {
@@ -370,13 +370,11 @@ impl Writer {
             if state.pending_messages.front() == Some(&position) {
                 state.pending_messages.pop_front();
             }
-            // A repaired entry has an old position.
-            if position > state.cache.back().map_or(state.cached_after, |(last, _)| *last) {
-                state.cache_bytes += entry.size();
-                state.cache.push_back((position, entry));
-            }
         }
-        state.evict(|state| state.cache_bytes > CACHE_BYTES);
+
+        // Pending entries stay, since no reader could get them from the file.
+        let is_written = |state: &State| state.cache.front().is_some_and(|(position, _)| *position <= last);
+        state.evict(|state| state.cache_bytes > CACHE_BYTES + state.pending_bytes as usize && is_written(state));
     }
 }
 

@@ -63,8 +63,8 @@ impl Topic {
     ///
     /// let his = bob.accept(&invitation, with_log("bob.log")).await?;
     /// assert_eq!(his.access()?.role(bob.id()), Some(Role::Writer));
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # std::fs::remove_dir_all(folder)?;
     /// # Ok(()) }
     /// ```

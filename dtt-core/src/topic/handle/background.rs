@@ -39,6 +39,9 @@ impl Topic {
 
     /// Writes the log and unlocks its file, or opens the file again.
     pub(crate) async fn set_log_suspended(&self, is_suspended: bool) {
+        if let Some(features) = self.inner.outbound.features().filter(|_| is_suspended) {
+            features.named_readers.note_suspension();
+        }
         let access = self.own_access().filter(|_| !is_suspended).map(|access| &access.state);
         access.inspect(|state| state.mark_stale());
         if let Some(log) = self.own_log() {

@@ -3,24 +3,37 @@
 use std::time::Duration;
 
 use super::Topic;
-use crate::base::closing::Closing;
+use crate::base::{closing::Closing, error::Result};
 
 impl Topic {
     /// Closes the topic: its neighbors are told, every event queue ends after everything in it has been read, and
     /// further calls fail with `CLOSED`.
     ///
-    /// If this node has just sent payloads that others fetch, closing first waits until they have them, for most of the node's
-    /// `close_timeout`. A receiver that lacks the rest is told within seconds.
+    /// Without a log, the call first waits until another member has acknowledged the newest message and write. That wait ends 30 s
+    /// after the [`Topic::broadcast`] or [`Topic::set`], or later while bytes move. A paused or suspended node is active meanwhile. If
+    /// the program has given the node a `close_timeout`, the wait stays within that timeout. `delivery.confirm_on_close=false` turns the
+    /// wait and its error off.
     ///
-    /// Meanwhile the topic takes no new requests. Open ones have half of `close_timeout` to be answered.
+    /// The rest takes at most `close_timeout`. In that time, the neighbors fetch the last payloads, and the topic takes no new requests.
+    /// Open requests have half of the time to be answered. A log is written and closed, however long the disk takes.
     ///
-    /// The call returns within `close_timeout`, unless a log is open.
-    /// It writes the rest of the log and closes it, however long the disk takes, and does not say whether that worked.
-    /// [`Topic::flush`] does, before or after it.
+    /// All handles of the topic are closed with it. Closing twice is fine, and repeats no error. If the caller stops waiting, the topic
+    /// closes at once.
     ///
-    /// All handles of the topic are closed with it. Closing twice is fine. If the caller stops waiting, the topic closes at once.
-    pub async fn close(&self) {
-        self.begin_close().wait().await;
+    /// # Errors
+    ///
+    /// The topic is closed in either case.
+    ///
+    /// - `Timeout` ([`Error::Unacknowledged`](crate::Error::Unacknowledged)): the newest message or write may be lost.
+    /// - `System`: the disk has refused the rest of the log.
+    pub async fn close(&self) -> Result<()> {
+        self.begin_close().wait().await.result()
+    }
+
+    /// Not for programs: closing the topic does not wait for an acknowledgment, or not any longer. It is for an exception or a signal.
+    #[doc(hidden)]
+    pub fn end_close_wait(&self) {
+        self.inner.closer.end_wait();
     }
 
     /// Not for programs: begins [`Topic::close`] before it returns, on any thread. The result waits for it, and tells how it went.

@@ -24,8 +24,7 @@ impl Topic {
     /// within `delivery.recent` (3 s).
     ///
     /// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
-    /// after [`Topic::flush`] a loss of power. Members download a content above 128 KiB, so confirm it before closing
-    /// the topic.
+    /// after [`Topic::flush`] a loss of power. Without a log, [`Topic::close`] waits until a member has the newest message.
     ///
     /// # Errors
     ///
@@ -56,8 +55,8 @@ impl Topic {
     ///         break;
     ///     }
     /// }
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # Ok(()) }
     /// ```
     pub async fn broadcast(&self, content: impl Into<Bytes>) -> Result<()> {
@@ -118,6 +117,9 @@ impl Topic {
             access.ensure_writer(self.context().config.timeouts().broadcast_timeout() / 2).await?;
         }
         parts.membership.ensure_open()?;
+        if let Some(features) = self.inner.outbound.features().filter(|_| scope == Scope::Swarm) {
+            features.ensure_unsealed()?;
+        }
 
         let samples = parts.discovery.samples.clone();
         let on_sent = move |sent| {

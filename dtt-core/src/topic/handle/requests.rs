@@ -58,8 +58,8 @@ impl Topic {
     ///
     /// let response = hers.request(bob.id(), "hello", Duration::from_secs(30)).await?;
     /// assert_eq!(response, "HELLO");
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # Ok(()) }
     /// ```
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {

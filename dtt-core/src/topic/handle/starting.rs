@@ -28,6 +28,7 @@ use crate::{
     events::Keep,
     topic::{
         closer::{Closer, Progress},
+        draining::Drain,
         driver::Driver,
         parts::Parts,
         send_order::SendOrder,
@@ -56,13 +57,16 @@ impl Topic {
         let span = parts.span.clone();
         let token = parts.token.clone();
         let requested = closer.requested.clone();
+        let impatient = closer.impatient.clone();
+        let discovery = parts.discovery.clone();
+        let send_order = SendOrder::default();
         let driver = Box::new(Driver::new(parts.clone(), events, inbound));
 
         let instance = NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed);
         let topic = Self::new_handle(Arc::new(Inner {
             parts,
             outbound: outbound.clone(),
-            send_order: SendOrder::default(),
+            send_order: send_order.clone(),
             instance,
             name,
             close_timeout,
@@ -84,11 +88,29 @@ impl Topic {
                 if let Some(log) = &log {
                     log.announce_closing();
                 }
-                token.run_until_cancelled(outbound.drain(close_timeout)).await;
+                if let Some(features) = outbound.features() {
+                    let drain = Drain {
+                        close_timeout,
+                        send_order: &send_order,
+                        discovery: &discovery,
+                        impatient: &impatient,
+                        progress: &progress,
+                    };
+                    token.run_until_cancelled(Box::pin(features.run_drain(drain))).await;
+                }
                 token.cancel();
+
+                // A destructor or an exception may keep the error from the program.
+                let unacknowledged = outbound.features().and_then(|features| features.unacknowledged());
+                if let Some(error) = &unacknowledged {
+                    tracing::warn!(target: "dtt::topic", "{error}");
+                }
                 // The node had to stay for the drain, also if the program has dropped all handles.
                 drop(node);
-                progress.send_modify(|progress| progress.is_drained = true);
+                progress.send_modify(|progress| {
+                    progress.is_drained = true;
+                    progress.unacknowledged = unacknowledged;
+                });
 
                 select(stopped, pin!(sleep(timers::DRIVER_STOP_TIMEOUT))).await;
                 has_stopped.cancel();

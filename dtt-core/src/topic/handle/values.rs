@@ -60,8 +60,8 @@ impl Topic {
     ///
     /// let doors = his.values("doors/+", Duration::from_secs(30)).await?;
     /// assert_eq!(doors["doors/front"].content, Some("closed".into()));
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # Ok(()) }
     /// ```
     pub async fn set(&self, key: &str, content: impl Into<Bytes>) -> Result<()> {
@@ -162,8 +162,8 @@ impl Topic {
     /// let value = doors.next().await.expect("the topic is open");
     /// assert_eq!(value.key, "doors/front");
     /// assert_eq!(value.content, Some("open".into()));
-    /// # alice.close().await;
-    /// # bob.close().await;
+    /// # alice.close().await?;
+    /// # bob.close().await?;
     /// # Ok(()) }
     /// ```
     pub fn watch(&self, filter: &str) -> Result<ValueWatch> {
@@ -234,6 +234,7 @@ impl Topic {
             Err(Error::ValueTimeout { what, after: limit, is_written: false, why })
         })?;
 
+        self.v2_features()?.ensure_unsealed()?;
         let write = values.write(key, content.as_deref())?;
         // The wait for keepers holds up no other call, since they may be away for long.
         drop(place);

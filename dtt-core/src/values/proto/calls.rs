@@ -22,6 +22,8 @@ pub(crate) enum Goal {
     Sync,
     /// Some neighbor has each write, unless none would take it. A closing node waits for this.
     HandOver,
+    /// Some member has got each write, even if that member is a leaf. Closing a topic without a log waits for this.
+    Receive,
     /// A member has sent its newer values of this leaf's own keys, in a round with this stamp or a later one.
     Refresh(Stamp),
 }
@@ -44,6 +46,8 @@ pub(super) struct Receipt {
     /// The highest ranks that a keeper, and that any member, has acknowledged.
     pub(super) stored: Option<Rank>,
     pub(super) delivered: Option<Rank>,
+    /// Like `delivered`, but a passive member counts too.
+    pub(super) received: Option<Rank>,
     /// Like `stored`, but among `delivery.keepers` if that names any. No `sync` asks for this rank again.
     pub(super) settled: Option<Rank>,
 }
@@ -71,7 +75,7 @@ impl Call {
     pub(super) fn keepers_needed(&self) -> usize {
         match self.goal {
             Goal::Confirm(_, stores) => stores.max(1),
-            Goal::Sync => usize::from(!self.writes.is_empty()),
+            Goal::Sync | Goal::Receive => usize::from(!self.writes.is_empty()),
             Goal::HandOver | Goal::Refresh(_) => 0,
         }
     }
@@ -101,6 +105,11 @@ impl Call {
             Goal::Refresh(_) => {
                 let has_no_values = evidence.links.values().all(|link| link.state == LinkState::Unsupported);
                 (has_no_values && !evidence.links.is_empty()).then_some(Answer::Unsupported)
+            }
+            Goal::Receive => {
+                let is_received = |write: &mut Write| evidence.about(*write).has_receipt(|receipt| receipt.received);
+                while self.writes.pop_if(is_received).is_some() {}
+                self.writes.is_empty().then_some(Answer::Done)
             }
             Goal::HandOver => {
                 while self.writes.pop_if(|write| evidence.about(*write).is_delivered()).is_some() {}

@@ -87,6 +87,7 @@ pub(crate) struct Machine {
     /// The highest voided record of each key, while it beats the winner. The owner may still add it to a manifest.
     voided: BTreeMap<KeyHash, Record>,
     receipts: BTreeMap<KeyHash, Receipt>,
+    write_steps: u64,
     /// The rank and the cost of each key's last record that had no room. Otherwise, each new link would fetch that record again.
     too_large: BTreeMap<KeyHash, (Rank, u64)>,
     /// `values.size`.
@@ -142,6 +143,7 @@ impl Machine {
             table: Table::default(),
             voided: BTreeMap::new(),
             receipts: BTreeMap::new(),
+            write_steps: 0,
             too_large: BTreeMap::new(),
             limit,
             role,
@@ -289,8 +291,9 @@ impl Machine {
 
     fn note_written(&mut self, key: KeyHash, written: Rank) {
         self.note_own_key(key);
-        self.receipts.entry(key).or_insert(Receipt { written, settled: None, stored: None, delivered: None }).written =
-            written;
+        let new = Receipt { written, settled: None, stored: None, delivered: None, received: None };
+        self.receipts.entry(key).or_insert(new).written = written;
+        self.write_steps += 1;
     }
 
     /// Whether a record is worth verifying.

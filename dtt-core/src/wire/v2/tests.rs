@@ -61,7 +61,8 @@ fn each_request_begins_with_its_number() {
     assert_request(access::Request::Command(remove), &[&[10, 3, 3], &AUTHOR, &[1, 1, 7]]);
 
     let filters = vec![Filter::parse("a/#").unwrap()];
-    let watch = WatchValues { follows: true, wants_watch: false, filters, serial: Some(SERIAL) };
+    let watch =
+        WatchValues { follows: true, wants_watch: false, filters, serial: Some(SERIAL), takes_passive_acks: true };
     assert_request(watch, &[&[12, 1, 0, 1, 3], b"a/#", &[1, 21, 22, 23, 24, 25]]);
 }
 

@@ -182,6 +182,9 @@ pub struct WatchValues {
     pub(crate) filters: Vec<Filter>,
     #[serde(deserialize_with = "trailing::or_default")]
     pub(crate) serial: Option<Serial>,
+    /// Whether the opener tells the acknowledgments of a [`Role::Passive`] member from those that confirm a write.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(crate) takes_passive_acks: bool,
 }
 
 /// Request 13: the records of a removed writer that the responder has voided. Each frame of the response is an [`Update::Records`].
@@ -197,7 +200,7 @@ pub enum Role {
     Keeper,
     /// It acknowledges what it has in memory.
     Member,
-    /// It acknowledges nothing, since it only publishes or its disk fails.
+    /// It confirms nothing, since it is a leaf or its disk fails. Its acknowledgments only say that it reads, and has got a write.
     Passive,
 }
 
@@ -313,6 +316,7 @@ mod tests {
             wants_watch: false,
             filters: vec![Filter::parse("a/#").unwrap(); count],
             serial: None,
+            takes_passive_acks: false,
         };
         assert_eq!(WatchValues::from_bytes(&[1, 0]), Some(watch(0)));
         assert_eq!(WatchValues::from_bytes(&watch(16).to_bytes()), Some(watch(16)));

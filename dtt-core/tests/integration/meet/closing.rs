@@ -25,7 +25,7 @@ async fn a_node_that_comes_back_with_its_key_and_port_meets_others_again() {
     let first = join(&old, "back").await;
     within(JOIN, first.joined()).await.unwrap();
     wait_for(&mut events, |event| (event == Event::NeighborUp(old.id())).then_some(())).await;
-    tokio::join!(old.close(), old.close());
+    tokio::try_join!(old.close(), old.close()).unwrap();
     wait_for(&mut events, |event| (event == Event::NeighborDown(old.id())).then_some(())).await;
     // The old node and its topic are still there, and its port is free.
     let again = Node::spawn(config()).await.unwrap();
@@ -44,7 +44,7 @@ async fn a_closed_node_frees_its_port_and_still_answers() {
     within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
     let (mut events, known) = (two.subscribe(), node.addr());
     assert!(known.ip_addrs().any(|known| *known == address));
-    node.close().await;
+    node.close().await.unwrap();
     until("the port is free", async || std::net::UdpSocket::bind(address).is_ok()).await;
     while events.next().await.is_some() {}
     assert_eq!((node.addr(), node.stats().await.topics), (known, 0));
@@ -103,8 +103,8 @@ async fn a_closed_topic_and_a_closed_node_say_so() {
     let a = node(&testnet).await;
     let (topic, again) = (join(&a, "end").await, join(&a, "end").await);
     let mut events = topic.subscribe();
-    topic.close().await;
-    topic.close().await;
+    topic.close().await.unwrap();
+    topic.close().await.unwrap();
     assert_eq!((topic.state(), again.state()), (None, None), "closing one closes every handle");
     assert_eq!(topic.broadcast("x").await.unwrap_err().to_string(), "the topic is closed");
     assert_eq!(topic.joined().await.unwrap_err().kind(), ErrorKind::Closed);
@@ -117,8 +117,8 @@ async fn a_closed_topic_and_a_closed_node_say_so() {
     assert!(events.is_finished());
 
     let second = join(&a, "second").await;
-    within(10, a.close()).await;
-    within(10, a.close()).await;
+    within(10, a.close()).await.unwrap();
+    within(10, a.close()).await.unwrap();
     assert!(a.is_closed());
     assert_eq!(within(5, second.joined()).await.unwrap_err().kind(), ErrorKind::Closed);
     let error = a.join("third", SECRET, JoinOptions::default()).await.unwrap_err();
@@ -147,7 +147,7 @@ async fn a_reader_whose_queue_ends_finds_the_topic_closed() {
     let looks = Arc::new(Looks { topic: topic.clone(), saw: Mutex::new(topic.state()) });
     let mut next = pin!(events.next());
     assert!(next.as_mut().poll(&mut Context::from_waker(&looks.clone().into())).is_pending());
-    within(5, topic.close()).await;
+    within(5, topic.close()).await.unwrap();
     assert_eq!(within(5, next).await, None);
     assert_eq!(*looks.saw.lock().unwrap(), None, "when its queue ended");
 }

@@ -65,7 +65,7 @@ async fn a_subscriber_sees_everything_since_the_topic_was_joined() {
     assert_eq!(from_now.next().await, Some(Event::NeighborUp(b.id())));
     assert_eq!(from_now.try_next(), None);
 
-    two.close().await;
+    two.close().await.unwrap();
     wait_for(&mut from_now, |event| (event == Event::NeighborDown(b.id())).then_some(())).await;
     wait_for(&mut from_now, |event| (event == Event::StateChanged(TopicState::Alone)).then_some(())).await;
 }
@@ -200,7 +200,7 @@ async fn joining_twice_gives_one_topic_with_independent_queues() {
     drop((one, first, second));
     two.broadcast("to the one left").await.unwrap();
     hear(&mut third, b"to the one left").await;
-    again.close().await;
+    again.close().await.unwrap();
     while within(5, third.next()).await.is_some() {}
     assert!(third.is_finished());
     let fresh = join(&a, "twice").await;

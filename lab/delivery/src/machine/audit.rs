@@ -30,7 +30,8 @@ pub(crate) fn read_log(
         let events = topic.stored_after(0)?.collect().await;
         let values = topic.local_values("#")?.into_values().collect();
         let bytes = topic.stats().value_bytes;
-        node.close().await;
+        // This node only reads a copy of the disk.
+        let _ = node.close().await;
         Ok((events, values, bytes))
     })
 }

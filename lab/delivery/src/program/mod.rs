@@ -303,7 +303,7 @@ impl Program {
                 }
                 Command::Close => {
                     lock(&self.trace).processes[self.process].closing = Some(self.start.elapsed());
-                    node.close().await;
+                    let _ = node.close().await;
                     return lock(&self.trace).processes[self.process].closed = Some(self.start.elapsed());
                 }
                 Command::Join(peer) => self.join_peer(topic, peer).await,

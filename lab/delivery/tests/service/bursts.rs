@@ -23,8 +23,8 @@ fn a_burst_arrives_although_the_author_closes_or_sleeps_at_once() {
             let burst = author.call(|topic| async move {
                 send_burst(&topic).await;
                 match ending {
-                    "close the topic" => topic.close().await,
-                    "close the node" => node.close().await,
+                    "close the topic" => topic.close().await.unwrap(),
+                    "close the node" => node.close().await.unwrap(),
                     _ => node.suspend().await,
                 }
             });

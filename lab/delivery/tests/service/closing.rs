@@ -39,7 +39,7 @@ fn closing_beside_a_silent_neighbor_returns_within_the_configured_time() {
     simulate(async |mut world| {
         for (close_timeout, whole_node) in [(2_000, true), (2_000, false), (300, true), (20_000, false)] {
             let mut machine = Machine::new(&mut world);
-            machine.close_timeout = seconds(close_timeout as f64 / 1000.0);
+            machine.close_timeout = Some(seconds(close_timeout as f64 / 1000.0));
             let [neighbor] = world.swarm().await;
             let member = machine.start().await.meet(&neighbor).await;
             set(&member, "door").await;
@@ -58,7 +58,7 @@ fn a_dial_that_nobody_answers_does_not_hold_up_closing_and_the_neighbor_is_told(
     simulate(async |mut world| {
         let [neighbor] = world.swarm().await;
         let mut machine = Machine::new(&mut world);
-        machine.close_timeout = seconds(30.0);
+        machine.close_timeout = Some(seconds(30.0));
         let member = machine.start().await.meet(&neighbor).await;
         let gone = world.peer().await.join(&Ticket::random()).await;
         gone.kill();
@@ -76,7 +76,7 @@ fn a_node_that_closes_right_after_its_last_neighbor_does_not_wait_for_it() {
         for pause in [0.0, 0.02, 0.2] {
             let [neighbor] = world.swarm().await;
             let mut machine = Machine::new(&mut world);
-            machine.close_timeout = seconds(30.0);
+            machine.close_timeout = Some(seconds(30.0));
             let member = machine.start().await.meet(&neighbor).await;
             neighbor.close(true).await;
             sleep(seconds(pause)).await;
@@ -90,7 +90,7 @@ fn closing_waits_for_a_slow_disk_beyond_its_time_and_then_has_the_log() {
     simulate(async |mut world| {
         for whole_node in [true, false] {
             let mut machine = Machine::new(&mut world);
-            machine.close_timeout = seconds(0.1);
+            machine.close_timeout = Some(seconds(0.1));
             let member = machine.found().await;
             lock(&machine.disk).is_slow = true;
             member.publish(numbered(0..5, 4)).await;

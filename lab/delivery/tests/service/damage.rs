@@ -185,7 +185,7 @@ fn history_end_waits_for_an_impossible_repair_until_the_gap_wait_or_the_close() 
 
         let closes = async {
             sleep(seconds(1.0)).await;
-            second.call(|topic| async move { topic.close().await }).await;
+            second.call(|topic| async move { topic.close().await.unwrap() }).await;
         };
         let (waited, ()) = tokio::join!(millis(reads_rest()), closes);
         assert_within(waited, 1000..3500);

@@ -87,14 +87,14 @@ fn a_log_on_a_slow_disk_is_one_file_when_its_node_has_closed() {
     simulate(async |mut world| {
         for is_dropped in [false, true] {
             let mut machine = Machine::new(&mut world);
-            machine.close_timeout = seconds(0.1);
+            machine.close_timeout = Some(seconds(0.1));
             let Member { peer, topic } = machine.found().await;
             lock(&machine.disk).is_slow = true;
             let node = peer.node.clone();
             let close = async move {
                 topic.broadcast("last").await.unwrap();
                 let _kept = (!is_dropped).then_some(topic);
-                node.close().await;
+                node.close().await.unwrap();
             };
             assert!(millis(peer.run(close)).await > 100);
             assert_eq!(Vec::from_iter(lock(&machine.disk).paths()), ["/log"]);

@@ -132,7 +132,7 @@ fn whoever_sends_a_lot_and_closes_hands_it_over_or_the_others_are_told_soon() {
     simulate(async |mut world| {
         for (close_timeout, expected, limit) in [(30.0, 0, 1), (0.0, 12, 10_000)] {
             let ([reader], mut machine) = (world.swarm().await, Machine::new(&mut world));
-            machine.close_timeout = seconds(close_timeout);
+            machine.close_timeout = Some(seconds(close_timeout));
             let (author, mut events) = (machine.start().await.meet(&reader).await, reader.topic.subscribe());
             sleep(seconds(3.0)).await;
             author.publish(numbered(0..12, 1 << 20)).await;
@@ -287,7 +287,7 @@ fn a_payload_crosses_a_slow_uplink_once() {
 fn a_closing_author_waits_for_its_only_neighbor_however_slow_the_download_is() {
     simulate(async |mut world| {
         let ([reader], mut machine) = (world.swarm().await, Machine::new(&mut world));
-        machine.close_timeout = seconds(200.0);
+        machine.close_timeout = Some(seconds(200.0));
         let author = machine.start().await.meet(&reader).await;
         machine.set_rate(16_000);
         author.publish(numbered(0..1, 1_000_000)).await;

@@ -22,11 +22,6 @@ async fn reads(member: &Member, numbers: std::ops::Range<u32>) -> Option<u64> {
     receives(&mut events, numbers).await.cursor
 }
 
-async fn set_suspended(member: &Member, is_suspended: bool) {
-    let node = member.peer.node.clone();
-    member.peer.run(async move { if is_suspended { node.suspend().await } else { node.resume().await } }).await;
-}
-
 /// The redo log is so small that some commits are checkpoints.
 #[test]
 fn a_commit_survives_a_loss_of_power_at_the_moment_when_it_returns() {
@@ -179,23 +174,23 @@ fn a_suspended_node_locks_nothing_for_a_commit_and_then_has_the_position_of_its_
         let app = start(&machine, &ticket).await;
         app.publish(numbered(0..4, 4)).await;
         let first = reads(&app, 0..1).await;
-        set_suspended(&app, true).await;
+        app.set_suspended(true).await;
         let extension = start(&machine, &ticket).await;
         commit(&extension, reads(&extension, 0..3).await).await.unwrap();
         extension.exit().await;
-        set_suspended(&app, false).await;
+        app.set_suspended(false).await;
         reads(&app, 3..4).await;
 
-        set_suspended(&app, true).await;
+        app.set_suspended(true).await;
         let mut waiting = Box::pin(commit(&app, first));
         sleep(seconds(60.0)).await;
         assert!((&mut waiting).now_or_never().is_none());
         start(&machine, &ticket).await.exit().await;
-        set_suspended(&app, false).await;
+        app.set_suspended(false).await;
         waiting.await.unwrap();
         reads(&app, 1..4).await;
 
-        set_suspended(&app, true).await;
+        app.set_suspended(true).await;
         let waiting = commit(&app, first);
         sleep(seconds(1.0)).await;
         app.close(true).await;
@@ -214,5 +209,77 @@ fn values_without_a_neighbor_says_so_and_names_the_call_that_does_not_wait() {
                 .to_string()
                 .starts_with("values did not finish within 1000 ms: this node has no neighbor; local_values")
         );
+    });
+}
+
+#[test]
+fn overlapping_commits_are_saved_in_the_order_of_their_calls_and_share_flushes() {
+    simulate(async |mut world| {
+        let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
+        let member = start(&machine, &ticket).await;
+        member.publish(numbered(0..201, 4)).await;
+        let last = reads(&member, 0..200).await.unwrap();
+
+        // The last call rewinds, and is polled first.
+        let cursors = (last - 199..=last).chain([last - 50]);
+        let calls: Vec<_> = cursors.map(|cursor| member.topic.commit(cursor)).collect();
+        let before = lock(&machine.disk).flushes.len();
+        let tasks: Vec<_> = calls.into_iter().rev().map(|call| member.peer.run(call)).collect();
+        futures_util::future::try_join_all(tasks).await.unwrap();
+        assert!(lock(&machine.disk).flushes.len() - before <= 2);
+
+        member.kill();
+        reads(&start(&machine, &ticket).await, 150..151).await;
+    });
+}
+
+#[test]
+fn closing_the_subscriber_the_topic_or_the_node_ends_the_wait_of_a_suspended_commit() {
+    simulate(async |mut world| {
+        for closed in ["subscriber", "topic", "node"] {
+            let member = start(&Machine::new(&mut world), &Ticket::random()).await;
+            member.publish(numbered(0..1, 4)).await;
+            let mut events = member.call(|topic| async move { topic.subscribe() }).await;
+            let cursor = next_message(&mut events).await.cursor;
+            member.set_suspended(true).await;
+
+            let mut waiting = Box::pin(commit(&member, cursor));
+            assert!(timeout(seconds(60.0), &mut waiting).await.is_err());
+            match closed {
+                "subscriber" => events.close(),
+                _ => member.close(closed == "node").await,
+            }
+            assert_eq!(waiting.await.unwrap_err().kind(), ErrorKind::Closed);
+            // A callback may begin its commit only after the close.
+            assert_eq!(commit(&member, cursor).await.unwrap_err().kind(), ErrorKind::Closed);
+        }
+    });
+}
+
+#[test]
+fn the_report_of_a_lost_side_file_comes_before_the_messages_behind_that_loss() {
+    simulate(async |mut world| {
+        let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
+        let member = start(&machine, &ticket).await;
+        member.publish(numbered(0..1, 4)).await;
+        member.exit().await;
+
+        let member = start(&machine, &ticket).await;
+        member.publish(numbered(1..2, 4)).await;
+        member.kill();
+        let side_files: Vec<_> = lock(&machine.disk).paths().filter(|path| !path.ends_with("log")).cloned().collect();
+        for path in side_files {
+            lock(&machine.disk).delete(&path);
+        }
+
+        let member = start(&machine, &ticket).await;
+        member.publish(numbered(2..4, 4)).await;
+        member.exit().await;
+
+        let member = start(&machine, &ticket).await;
+        let mut events = member.call(|topic| async move { topic.subscribe() }).await;
+        receives(&mut events, 0..1).await;
+        assert_eq!(next_report(&mut events).await, Event::Lagged(None));
+        receives(&mut events, 2..4).await;
     });
 }

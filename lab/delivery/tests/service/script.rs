@@ -26,7 +26,7 @@ pub(crate) const OUTBOX: &str = "delivery.publish_only=true,log.path=/log,log.ou
 pub(crate) struct Machine {
     number: usize,
     pub(crate) disk: Arc<Mutex<Disk>>,
-    pub(crate) close_timeout: Duration,
+    pub(crate) close_timeout: Option<Duration>,
     pub(crate) neighbors: usize,
     pub(crate) max_message_size: usize,
     pub(crate) network: Arc<Network>,
@@ -39,7 +39,7 @@ impl Machine {
         Self {
             number,
             disk: Arc::default(),
-            close_timeout: seconds(2.0),
+            close_timeout: None,
             max_message_size: dtt_core::NodeConfig::default().max_message_size(),
             neighbors: 5,
             network,
@@ -55,8 +55,11 @@ impl Machine {
         let process = Process::new(self.number, self.network.clone(), self.disk.clone(), Arc::default());
         let config =
             Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone()).neighbors(self.neighbors);
-        let config = config.max_message_size(self.max_message_size);
-        let node = run_on(process.clone(), Node::spawn(config.close_timeout(self.close_timeout).build())).await;
+        let mut config = config.max_message_size(self.max_message_size);
+        if let Some(close_timeout) = self.close_timeout {
+            config = config.close_timeout(close_timeout);
+        }
+        let node = run_on(process.clone(), Node::spawn(config.build())).await;
         Peer { node: node.unwrap(), process }
     }
 
@@ -172,6 +175,11 @@ impl Member {
     pub(crate) async fn set_paused(&self, is_paused: bool) {
         let node = self.peer.node.clone();
         self.peer.run(async move { if is_paused { node.pause().await } else { node.resume().await } }).await;
+    }
+
+    pub(crate) async fn set_suspended(&self, is_suspended: bool) {
+        let node = self.peer.node.clone();
+        self.peer.run(async move { if is_suspended { node.suspend().await } else { node.resume().await } }).await;
     }
 
     pub(crate) fn kill(&self) {

@@ -136,7 +136,7 @@ fn a_closing_author_waits_until_its_slow_neighbor_has_the_end_of_a_burst() {
     simulate(async |mut world| {
         for (count, rate) in [(700, 100_000), (680, 100_000), (700, SLOW)] {
             let mut machine = Machine::new(&mut world);
-            machine.close_timeout = seconds(120.0);
+            machine.close_timeout = Some(seconds(120.0));
             let author = machine.start().await.join(&Ticket::random()).await;
             let machine = Machine::new(&mut world);
             let slow = machine.start().await.meet(&author).await;

@@ -169,6 +169,13 @@ impl Member {
 
     /// Begins at once to close the topic, or its whole node.
     pub(crate) fn close(&self, whole_node: bool) -> impl Future<Output = ()> + use<> {
+        let closing = self.try_close(whole_node);
+        // Many scenarios close a member on purpose although nobody has its messages, or although its disk is full.
+        async move { drop(closing.await) }
+    }
+
+    /// The same, with the result.
+    pub(crate) fn try_close(&self, whole_node: bool) -> impl Future<Output = dtt_core::Result<()>> + use<> {
         let (node, topic) = (self.peer.node.clone(), self.topic.clone());
         self.peer.run(async move { if whole_node { node.close().await } else { topic.close().await } })
     }

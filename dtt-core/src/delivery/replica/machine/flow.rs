@@ -31,6 +31,7 @@ impl Replica {
     /// A peer has been sent so many bytes of a payload.
     pub(crate) fn note_download(&mut self, peer: &PeerId, bytes: usize) {
         if self.counts_downloads_of(peer) {
+            self.note_bytes_to(peer);
             self.index.backlog.note_download(self.now, peer, bytes as u64);
         }
     }
@@ -38,6 +39,7 @@ impl Replica {
     /// A peer says that it has received so many bytes.
     pub(super) fn note_download_report(&mut self, peer: &PeerId, bytes: u32) {
         if self.counts_downloads_of(peer) {
+            self.note_bytes_to(peer);
             self.index.backlog.note_report(self.now, peer, bytes.into());
         }
     }

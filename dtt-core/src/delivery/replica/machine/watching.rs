@@ -210,6 +210,9 @@ impl Replica {
         let now = self.now;
         let id = have.id;
         self.note_settled(&task.peer, id, have.settled);
+        if id == self.index.own {
+            self.note_own_have(&task.peer, is_keeper, have);
+        }
 
         if id.author == self.index.own.author || self.index.store.has_published(&id) {
             self.note_stored_by(&task.peer, have);

@@ -44,7 +44,7 @@ async fn assert_unlocked(folder: &Folder, other: &Node, ticket: &Ticket, case: &
         }
     };
     assert!(timeout(PATIENCE, closed).await.is_ok(), "{case} leaves the log open");
-    other.join_ticket(ticket, with_log(folder)).await.expect(case).close().await;
+    other.join_ticket(ticket, with_log(folder)).await.expect(case).close().await.unwrap();
 }
 
 #[tokio::test]
@@ -64,7 +64,7 @@ async fn a_join_or_an_accept_that_is_canceled_at_any_wait_or_fails_leaves_no_loc
             let options = if kind == "an accept" { with_log(&folder).timeout(PATIENCE) } else { with_log(&folder) };
             let is_done = cancel_at(count, guest.join_ticket(&ticket, options)).await.map(Result::unwrap).is_some();
             assert_unlocked(&folder, &other, &later, &format!("{kind} that is canceled at wait {count}")).await;
-            guest.close().await;
+            guest.close().await.unwrap();
             if is_done {
                 assert!(count > 1);
                 break;
@@ -90,9 +90,9 @@ async fn closing_that_is_canceled_at_any_wait_leaves_no_lock() {
             topic.broadcast(&b"one"[..]).await.unwrap();
             let close = async {
                 match kind {
-                    "Topic::close" => topic.close().await,
+                    "Topic::close" => topic.close().await.unwrap(),
                     "Topic::delete_log" => topic.delete_log().await.unwrap(),
-                    _ => node.close().await,
+                    _ => node.close().await.unwrap(),
                 }
             };
             let is_done = cancel_at(count, close).await.is_some();

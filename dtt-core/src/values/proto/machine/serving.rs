@@ -3,7 +3,7 @@
 use super::{Handle, Machine};
 use crate::{
     base::ids::PeerId,
-    values::proto::{feed::Feed, link::LinkState},
+    values::proto::{Interest, feed::Feed, link::LinkState},
     wire::v2::values::{Request, Role, Status, Update, WatchValues},
 };
 
@@ -84,6 +84,9 @@ impl Machine {
         updates.extend(match self.role {
             Role::Keeper => feed.next_acks(self.durable),
             Role::Member => feed.next_acks(self.serial),
+            Role::Passive if feed.watch.takes_passive_acks && self.interest != Interest::OwnKeys => {
+                feed.next_acks(self.serial)
+            }
             Role::Passive => None,
         });
         updates.extend(feed.next_declined());

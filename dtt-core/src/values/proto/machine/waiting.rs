@@ -17,6 +17,7 @@ impl Machine {
             Goal::Confirm(write, _) => vec![write],
             Goal::Sync => self.writes_without(|receipt| receipt.settled).collect(),
             Goal::HandOver => self.writes_without(|receipt| receipt.delivered).collect(),
+            Goal::Receive => self.writes_without(|receipt| receipt.received).collect(),
             Goal::Refresh(stamp) => {
                 self.begin_catch_up(stamp, None);
                 Vec::new()
@@ -76,6 +77,16 @@ impl Machine {
         self.writes_without(|receipt| receipt.delivered).next().is_none()
     }
 
+    /// The same, but a leaf that reads counts too.
+    pub(crate) fn are_writes_received(&self) -> bool {
+        self.writes_without(|receipt| receipt.received).next().is_none()
+    }
+
+    /// Grows with each write, and whenever a further write has reached a member.
+    pub(crate) fn write_steps(&self) -> u64 {
+        self.write_steps
+    }
+
     /// Whether a keeper has acknowledged every write. `None` if there is none.
     pub(crate) fn are_writes_stored(&self) -> Option<bool> {
         (!self.receipts.is_empty()).then(|| self.writes_without(|receipt| receipt.stored).next().is_none())
@@ -126,7 +137,15 @@ impl Machine {
             let Some(link) = self.link(from) else { return };
             let is_new = link.watch.note_ack(write);
             let is_stored = link.has_stored(&write);
+            let is_passive = link.has_role(Role::Passive);
             let Some(receipt) = self.receipts.get_mut(&key).filter(|_| is_new) else { continue };
+            if receipt.received < Some(rank) {
+                receipt.received = Some(rank);
+                self.write_steps += 1;
+            }
+            if is_passive {
+                continue;
+            }
             receipt.delivered = receipt.delivered.max(Some(rank));
             if !is_stored {
                 continue;

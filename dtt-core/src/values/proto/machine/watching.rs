@@ -97,8 +97,13 @@ impl Machine {
     fn open_links(&mut self) {
         let filters = if self.follows_all() { Vec::new() } else { self.interest.filters().to_vec() };
         let has_writes_for_keepers = self.awaits_keepers() || self.awaits_named_keepers() || self.follows_keepers();
-        let wanted =
-            WatchValues { follows: self.follows(), wants_watch: has_writes_for_keepers, filters, serial: None };
+        let wanted = WatchValues {
+            follows: self.follows(),
+            wants_watch: has_writes_for_keepers,
+            filters,
+            serial: None,
+            takes_passive_acks: true,
+        };
         if self.opened_for.as_ref() == Some(&wanted) {
             return;
         }

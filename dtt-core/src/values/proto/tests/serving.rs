@@ -98,7 +98,16 @@ fn a_watcher_may_await_131072_acknowledgments_beyond_one_for_each_key() {
 fn a_keeper_acknowledges_only_what_a_flush_has_covered() {
     let (mut solo, [first, second]) = (Solo::new(KEEPER), ["a", "b"].map(|key| record(key, 1, 0)));
     let feed = solo.with(|it| {
-        it.add_feed([1; 32], WatchValues { follows: false, wants_watch: false, filters: Vec::new(), serial: None })
+        it.add_feed(
+            [1; 32],
+            WatchValues {
+                follows: false,
+                wants_watch: false,
+                filters: Vec::new(),
+                serial: None,
+                takes_passive_acks: false,
+            },
+        )
     });
     solo.updates(feed);
     solo.request(feed, Request::Confirm(vec![first.write(), second.write(), record("a", 2, 0).write()]));

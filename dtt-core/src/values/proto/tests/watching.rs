@@ -8,7 +8,8 @@ use crate::{
     wire::v2::values::{Request, Update, WatchValues},
 };
 
-const ASKS: WatchValues = WatchValues { follows: true, wants_watch: true, filters: Vec::new(), serial: None };
+const ASKS: WatchValues =
+    WatchValues { follows: true, wants_watch: true, filters: Vec::new(), serial: None, takes_passive_acks: true };
 
 /// What each new Status says about room.
 fn fullness(solo: &mut Solo, feed: Handle) -> Vec<bool> {
@@ -81,7 +82,16 @@ fn a_job_follows_the_table_if_it_connects_a_follower_that_is_not_its_host() {
         solo.dial(1);
         solo.change_links(|view| view.links[1].kind = if is_host { NeighborKind::Host } else { NeighborKind::Leaf });
         solo.with(|it| {
-            it.add_feed([1; 32], WatchValues { follows, wants_watch: false, filters: Vec::new(), serial: None })
+            it.add_feed(
+                [1; 32],
+                WatchValues {
+                    follows,
+                    wants_watch: false,
+                    filters: Vec::new(),
+                    serial: None,
+                    takes_passive_acks: true,
+                },
+            )
         });
         assert_eq!(solo.0.follows_all(), expected);
     }

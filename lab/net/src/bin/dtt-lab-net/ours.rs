@@ -69,7 +69,9 @@ pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
             },
         }
     }
-    node.close().await;
+    // A scenario may end a member that is cut off, and judges by what the others have got.
+    node.end_close_wait();
+    let _ = node.close().await;
     Ok(())
 }
 

@@ -102,7 +102,7 @@ async fn run_node(peer: Peer) -> Result<()> {
             },
         }
     }
-    node.close().await;
+    node.close().await?;
     Ok(())
 }
 

@@ -1,0 +1,139 @@
+//! Which messages a subscriber that resumes is owed, and which of those it has had in this run.
+
+use std::{collections::HashMap, sync::Arc};
+
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+        timeline::{Millis, Timeline},
+    },
+    delivery::{history::MAX_CLOCK_SKEW, timers::ms},
+    store::{Log, Stored},
+};
+
+/// So many sessions are remembered beyond those of the log. A full disk has none of the sessions that it will fetch again.
+const SPARE_SESSIONS: usize = 8192;
+
+#[derive(Debug)]
+pub(super) struct Owed {
+    log: Arc<Log>,
+    own: PeerId,
+    /// The time from which on the subscriber is owed messages that are not live. `None` in the run of its first subscription.
+    since: Option<Millis>,
+    sessions: HashMap<SessionId, Progress>,
+    /// The number of sessions at which those are forgotten that the log has forgotten.
+    forget_at: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The first number that a live event has named.
+    live_from: Option<u64>,
+    pub(super) delivered: Ranges,
+    pub(super) reported: Ranges,
+}
+
+impl Owed {
+    pub(super) fn new(log: Arc<Log>, own: PeerId, since: Option<Millis>) -> Self {
+        Self { log, own, since, sessions: HashMap::new(), forget_at: SPARE_SESSIONS }
+    }
+
+    pub(super) fn is_first_run(&self) -> bool {
+        self.since.is_none()
+    }
+
+    pub(super) fn progress(&mut self, id: &SessionId) -> &mut Progress {
+        if self.sessions.len() >= self.forget_at {
+            self.forget_sessions();
+        }
+        self.sessions.entry(*id).or_default()
+    }
+
+    fn forget_sessions(&mut self) {
+        self.log.index(|held| self.sessions.retain(|id, _| held.session(id).is_some()));
+        self.forget_at = 2 * self.sessions.len() + SPARE_SESSIONS;
+    }
+
+    /// A live event has named this number. Whatever an ordinary subscriber gets, this one is owed too.
+    pub(super) fn note_live(&mut self, id: &SessionId, number: u64) {
+        let live_from = &mut self.progress(id).live_from;
+        *live_from = Some(live_from.map_or(number, |first| first.min(number)));
+    }
+
+    /// Whether the subscriber has yet to get a message that the log has.
+    pub(super) fn lacks(&mut self, id: &SessionId, number: u64, message: &Stored) -> bool {
+        let progress = self.progress(id);
+        if progress.delivered.contains(number) {
+            return false;
+        }
+        if progress.live_from.is_some_and(|first| first <= number) {
+            return true;
+        }
+
+        let sent_at = message.read().map(|envelope| envelope.head.sent_ms as Millis);
+        self.ask_timeline(id, |timeline, since| !message.replayed || !is_older(timeline, number, sent_at, since))
+    }
+
+    /// Those numbers of a gap in the log of which the subscriber has yet to be told.
+    pub(super) fn unreported(&mut self, id: &SessionId, first: u64, end: u64) -> Ranges {
+        let by_age = self.ask_timeline(id, |timeline, since| Some(timeline.end_at(since)));
+        let progress = self.progress(id);
+        let Some(owed_from) = progress.live_from.into_iter().chain(by_age).min() else { return Ranges::default() };
+        Ranges::of(owed_from.clamp(first, end), end).without(&progress.delivered).without(&progress.reported)
+    }
+
+    /// The default stands for "nothing is owed beyond the live events".
+    fn ask_timeline<T: Default>(&self, id: &SessionId, ask: impl FnOnce(&Timeline, Millis) -> T) -> T {
+        let Some(since) = self.since.filter(|_| id.author != self.own) else { return T::default() };
+        self.log.index(|held| match held.session(id) {
+            // An earlier run has published the session under another key.
+            Some(session) if session.annex.receipts.answered.is_some() => T::default(),
+            Some(session) => ask(&session.annex.timeline, since),
+            None => ask(&Timeline::default(), since),
+        })
+    }
+}
+
+/// Whether a message was published by the time `since`.
+///
+/// The timeline rests on ages, so the author's clock plays no part in it. But the timeline is coarse, and a message can look younger than it
+/// is. Between the two marks around `since`, the author's timestamp therefore decides, if it fits those marks and leaves no doubt.
+fn is_older(timeline: &Timeline, number: u64, sent_at: Option<Millis>, since: Millis) -> bool {
+    let Some((old_end, old_at)) = timeline.marks().take_while(|(_, at)| *at <= since).last() else { return false };
+    if number < old_end {
+        return true;
+    }
+
+    let is_before_next_mark = timeline.time_of(number) == timeline.time_of(old_end);
+    let certainly_older = old_at - ms(MAX_CLOCK_SKEW)..since - ms(MAX_CLOCK_SKEW);
+    is_before_next_mark && sent_at.is_some_and(|at| certainly_older.contains(&at))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR: Millis = 3_600_000;
+
+    #[test]
+    fn a_timestamp_decides_only_between_the_marks_around_the_first_subscription() {
+        let mut timeline = Timeline::default();
+        for (end, hour) in [(10, 100), (20, 110), (30, 120)] {
+            timeline.note(end, hour * HOUR);
+        }
+        let since = 105 * HOUR;
+        let cases = [
+            (9, 200 * HOUR, true),
+            (10, 104 * HOUR, true),
+            // The author's clock may be some minutes behind.
+            (10, since - 60_000, false),
+            // This author's clock is plainly wrong.
+            (10, 0, false),
+            (20, 104 * HOUR, false),
+        ];
+        for (number, sent_at, expected) in cases {
+            assert_eq!(is_older(&timeline, number, Some(sent_at), since), expected, "{number} at {sent_at}");
+        }
+    }
+}

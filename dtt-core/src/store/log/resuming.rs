@@ -1,0 +1,74 @@
+//! Saves the point at which the first subscriber of the next run begins. `delivery/resuming` moves that point.
+//!
+//! The point is a part of the log's progress, which every commit writes anyway. Between two commits, the point goes into the journal. That
+//! costs no flush, and survives the process. So a kill repeats only the message that was being handled, and a loss of power a few more.
+
+use super::{
+    position::ResumePoint,
+    topic_log::{Log, State},
+};
+use crate::base::{sync::Unpoisoned, timeline::Millis};
+
+/// A reader that works off a backlog causes no commit, and only a commit empties the journal. So it asks for one at this size.
+const MAX_JOURNAL_BYTES: u64 = 128 << 10;
+
+impl Log {
+    /// `None` if nobody has subscribed in an earlier run.
+    pub(crate) fn resume_point(&self) -> Option<ResumePoint> {
+        *self.lock().progress.resume_points.of(self.position_owner)?
+    }
+
+    /// The program has subscribed for the first time. It is owed the messages from `reach` before the log was opened.
+    pub(crate) fn create_resume_point(&self, cursor: u64, reach: Millis) {
+        {
+            let state = &mut *self.lock();
+            let since = self.now(state) - self.running_ms() as Millis - reach;
+            let Some(point) = state.progress.resume_points.of(self.position_owner) else { return };
+            // Another process may have subscribed during a suspension.
+            if point.is_none() {
+                *point = Some(ResumePoint { cursor, since });
+                *self.first_reach.lock().unpoisoned() = Some(reach);
+            }
+            state.unwritten.progress = true;
+        }
+        self.journal_resume_points();
+        // Losing a later point only repeats messages. Losing this one would skip some, so it is worth a flush.
+        self.work.notify_one();
+    }
+
+    /// Moves the point in memory. The next commit saves it. Returns whether the point has moved.
+    pub(crate) fn advance_resume_point(&self, cursor: u64) -> bool {
+        let state = &mut *self.lock();
+        let Some(Some(point)) = state.progress.resume_points.of(self.position_owner) else { return false };
+        // A pending entry may have got another position during a suspension.
+        if cursor <= point.cursor || !state.runs.has(cursor) {
+            return false;
+        }
+
+        point.cursor = cursor;
+        state.unwritten.progress = true;
+        true
+    }
+
+    /// Lets the points survive the process.
+    pub(crate) fn journal_resume_points(&self) {
+        let mut journal = self.journal.lock().unpoisoned();
+        let points = self.lock().progress.resume_points;
+        journal.note_resume_points(&self.key, points);
+        if journal.len() >= MAX_JOURNAL_BYTES {
+            self.work.notify_one();
+        }
+    }
+
+    /// A member has accepted this node's clock for the first time in this run. A point that was dated by a wrong clock is dated again.
+    pub(super) fn redate_resume_point(&self, state: &mut State) {
+        let opened_at = self.now(state) - self.running_ms() as Millis;
+        let Some(Some(point)) = state.progress.resume_points.of(self.position_owner) else { return };
+        point.since = match *self.first_reach.lock().unpoisoned() {
+            Some(reach) => opened_at - reach,
+            // The first subscription was before this run, whatever the clock said then.
+            None => point.since.min(opened_at),
+        };
+        state.unwritten.progress = true;
+    }
+}

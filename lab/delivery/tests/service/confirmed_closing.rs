@@ -1,0 +1,256 @@
+//! Closing a topic without a log: it delivers the newest message and write, or says that it has not.
+
+use dtt_core::{Error, ErrorKind, JoinOptions, Ticket};
+use tokio::time::{sleep, timeout};
+
+use crate::{machine::lock, script::*, world::*};
+
+async fn set(member: &Member, key: &'static str) {
+    member.call(move |topic| async move { topic.set(key, "on").await.unwrap() }).await;
+}
+
+async fn alone(world: &mut World, options: JoinOptions) -> Member {
+    let member = world.peer().await.join_with(&Ticket::random(), options).await;
+    post(&member, "lost").await;
+    member
+}
+
+/// Closing fails for want of an acknowledgment. Returns the milliseconds that the call took.
+async fn fails(closing: impl Future<Output = dtt_core::Result<()>>, expected: &str) -> u128 {
+    millis(async {
+        let error = closing.await.unwrap_err();
+        assert!(matches!(error, Error::Unacknowledged { what } if what == expected), "{error}");
+        assert_eq!(error.kind(), ErrorKind::Timeout);
+    })
+    .await
+}
+
+#[test]
+fn a_job_that_closes_before_it_has_a_neighbor_delivers_its_message() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        for (run, options) in [(0, ""), (1, JOB), (2, ""), (3, JOB)] {
+            let job = world.peer().await.join_with(&keeper.invitation(), with_options(options)).await;
+            job.publish(numbered(run..run + 1, if run < 2 { 4 } else { 800_000 })).await;
+            assert_within(millis(async { job.try_close(run % 2 == 0).await.unwrap() }).await, 0..3_000);
+            job.kill();
+            assert_eq!(machine.durable(&keeper.ticket()).await, Vec::from_iter(0..=run));
+        }
+    });
+}
+
+#[test]
+fn a_node_that_is_alone_fails_30_seconds_after_its_broadcast_and_only_once() {
+    simulate(async |mut world| {
+        for whole_node in [true, false] {
+            let member = alone(&mut world, JoinOptions::default()).await;
+            sleep(seconds(10.0)).await;
+            assert_within(fails(member.try_close(whole_node), "message").await, 19_900..20_600);
+            assert_eq!(member.topic.state(), None);
+            member.try_close(whole_node).await.unwrap();
+            member.try_close(true).await.unwrap();
+        }
+
+        let member = alone(&mut world, JoinOptions::default()).await;
+        sleep(seconds(100.0)).await;
+        assert_within(fails(member.try_close(true), "message").await, 0..2_000);
+    });
+}
+
+#[test]
+fn a_keeper_that_starts_during_the_wait_gets_the_message() {
+    simulate(async |mut world| {
+        let job = alone(&mut world, JoinOptions::default()).await;
+        let closing = job.try_close(true);
+        sleep(seconds(20.0)).await;
+
+        let machine = Machine::new(&mut world);
+        let keeper = machine.meet(&job).await;
+        closing.await.unwrap();
+        assert_eq!(keeper.stored_after(0).await.len(), 1);
+    });
+}
+
+#[test]
+fn a_member_that_has_not_got_the_message_does_not_count() {
+    simulate(async |mut world| {
+        for options in ["", JOB] {
+            let job = alone(&mut world, JoinOptions::default()).await;
+            sleep(seconds(10.0)).await;
+            let latecomer = world.peer().await.meet_with(&job, with_options(options)).await;
+            let mut events = latecomer.topic.subscribe();
+            assert_within(fails(job.try_close(true), "message").await, 19_000..22_000);
+            receives_no_more(&mut events).await;
+        }
+
+        // Neither does a keeper whose disk is full, nor a leaf that reads nothing.
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        let leaf = world.peer().await.join_with(&Ticket::random(), with_options(JOB)).await;
+        lock(&machine.disk).is_copy_on_write = true;
+        lock(&machine.disk).is_full = true;
+        for other in [keeper, leaf] {
+            let job = world.peer().await.meet(&other).await;
+            job.publish(numbered(0..1, 3000)).await;
+            assert_within(fails(job.try_close(true), "message").await, 29_000..33_000);
+        }
+    });
+}
+
+#[test]
+fn a_leaf_that_reads_counts_for_closing_but_confirms_nothing() {
+    simulate(async |mut world| {
+        for options in ["", JOB] {
+            let leaf = world.peer().await.join_with(&Ticket::random(), with_options(JOB)).await;
+            let mut events = leaf.topic.subscribe();
+            let _watch = leaf.call(|topic| async move { topic.watch("#").unwrap() }).await;
+
+            let job = world.peer().await.meet_with(&leaf, with_options(options)).await;
+            set(&job, "lamp").await;
+            let ids = post_all(&job, numbered(0..3, 200_000)).await;
+            assert_eq!(confirm(&job, ids[2], 0).await, Err(ErrorKind::Timeout));
+            job.publish(numbered(3..4, 4)).await;
+            assert_within(millis(async { job.try_close(true).await.unwrap() }).await, 0..3_000);
+
+            receives(&mut events, 0..4).await;
+            assert_eq!(leaf.topic.local_values("#").unwrap().len(), 1);
+        }
+    });
+}
+
+#[test]
+fn a_write_that_nobody_has_got_fails_the_close() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        for is_cut_off_for_good in [false, true] {
+            machine.set_cut_off(false);
+            let job = machine.start().await.meet_with(&keeper, JoinOptions::default()).await;
+            set(&job, "door").await;
+            sleep(seconds(1.0)).await;
+            machine.set_cut_off(true);
+            set(&job, if is_cut_off_for_good { "lost" } else { "lamp" }).await;
+
+            let closing = job.try_close(true);
+            if is_cut_off_for_good {
+                assert_within(fails(closing, "write").await, 29_900..32_500);
+            } else {
+                sleep(seconds(10.0)).await;
+                machine.set_cut_off(false);
+                closing.await.unwrap();
+            }
+            job.kill();
+            assert_eq!(Vec::from_iter(keeper.topic.local_values("#").unwrap().into_keys()), ["door", "lamp"]);
+        }
+    });
+}
+
+#[test]
+fn the_wait_goes_on_while_bytes_move() {
+    simulate(async |mut world| {
+        for (count, size) in [(1, 800_000), (8, 100_000), (300, 3_000)] {
+            let kept = Machine::new(&mut world);
+            let keeper = kept.found().await;
+            let machine = Machine::new(&mut world);
+            machine.set_rate(8_000);
+            let job = machine.start().await.meet_with(&keeper, JoinOptions::default()).await;
+            job.publish(numbered(0..count, size)).await;
+            assert_within(millis(async { job.try_close(true).await.unwrap() }).await, 35_000..250_000);
+            assert_eq!(kept.durable(&keeper.ticket()).await, Vec::from_iter(0..count));
+        }
+    });
+}
+
+#[test]
+fn a_given_timeout_replaces_the_30_seconds() {
+    simulate(async |mut world| {
+        for millis in [2_000, 60_000] {
+            let mut machine = Machine::new(&mut world);
+            machine.close_timeout = Some(seconds(millis as f64 / 1000.0));
+            let member = machine.start().await.join(&Ticket::random()).await;
+            post(&member, "lost").await;
+            assert_within(fails(member.try_close(true), "message").await, millis * 4 / 5..millis);
+        }
+    });
+}
+
+#[test]
+fn the_option_a_log_and_messages_that_promise_nothing_close_at_once() {
+    simulate(async |mut world| {
+        let careless = alone(&mut world, with_options("delivery.confirm_on_close=false")).await;
+        let logged = alone(&mut world, with_log()).await;
+        let direct = world.peer().await.join(&Ticket::random()).await;
+        direct.call(|topic| async move { topic.broadcast_neighbors("hello").await.unwrap() }).await;
+        let peer = world.peer().await;
+        let old = Member { topic: peer.join_v1().await, peer };
+        old.publish(numbered(0..1, 4)).await;
+
+        for member in [careless, logged, direct, old] {
+            assert_within(millis(async { member.try_close(true).await.unwrap() }).await, 0..1_000);
+        }
+    });
+}
+
+#[test]
+fn a_cancellation_an_exception_and_a_new_join_end_the_wait() {
+    simulate(async |mut world| {
+        let canceled = alone(&mut world, JoinOptions::default()).await;
+        canceled.call(|topic| async move { timeout(seconds(5.0), topic.close()).await.unwrap_err() }).await;
+        sleep(seconds(0.01)).await;
+        assert_eq!(canceled.topic.state(), None);
+
+        let interrupted = alone(&mut world, JoinOptions::default()).await;
+        let closing = interrupted.try_close(true);
+        sleep(seconds(5.0)).await;
+        interrupted.peer.node.end_close_wait();
+        assert_within(fails(closing, "message").await, 0..500);
+
+        let first = alone(&mut world, JoinOptions::default()).await;
+        let (ticket, closing) = (first.ticket(), first.try_close(false));
+        sleep(seconds(5.0)).await;
+        let (second, time) = tokio::join!(first.peer.join(&ticket), fails(closing, "message"));
+        assert_within(time, 0..500);
+        assert!(second.topic.state().is_some());
+    });
+}
+
+#[test]
+fn a_suspended_node_wakes_to_deliver_and_is_suspended_again() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        machine.set_cut_off(true);
+        let phone = machine.start().await.join(&keeper.invitation()).await;
+        post(&phone, "note").await;
+        phone.set_suspended(true).await;
+        machine.set_cut_off(false);
+
+        phone.try_close(false).await.unwrap();
+        assert_eq!(keeper.stored_after(0).await.len(), 1);
+        sleep(seconds(3.0)).await;
+        assert!(phone.peer.node.is_suspended());
+    });
+}
+
+#[test]
+fn a_task_that_goes_on_publishing_neither_delays_the_close_nor_loses_a_message() {
+    simulate(async |mut world| {
+        let kept = Machine::new(&mut world);
+        let keeper = kept.found().await;
+        let job = world.peer().await.meet(&keeper).await;
+        let publishing = job.call(|topic| async move {
+            let mut count = 0;
+            while topic.broadcast(numbered(count..count + 1, 4).remove(0)).await.is_ok() {
+                count += 1;
+                sleep(seconds(0.005)).await;
+            }
+            count
+        });
+        sleep(seconds(2.0)).await;
+
+        assert_within(millis(async { job.try_close(true).await.unwrap() }).await, 0..1_000);
+        let count = publishing.await;
+        assert_eq!(kept.durable(&keeper.ticket()).await, Vec::from_iter(0..count));
+    });
+}
