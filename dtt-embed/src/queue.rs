@@ -108,6 +108,11 @@ impl Queue {
         self.marker.is_some()
     }
 
+    /// For a binding that marks an event after the queue is gone. `None` unless the subscriber [resumes](Queue::resumes).
+    pub fn marker(&self) -> Option<Marker> {
+        self.marker.clone()
+    }
+
     /// Whether the subscriber began after the last commit of `log.reader`.
     pub fn is_named_reader(&self) -> bool {
         self.is_named_reader

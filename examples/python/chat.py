@@ -69,7 +69,9 @@ async def listen(topic: dtt.Topic) -> None:
 
 
 async def main(name: str, secret: str) -> None:
-    async with dtt.Node(node_config()) as node, node.join(name, secret=secret, history=10) as topic:
+    # Leaving an empty room is no error, although nobody has heard the last line.
+    config = node_config().with_options("delivery.confirm_on_close=false")
+    async with dtt.Node(config) as node, node.join(name, secret=secret, history=10) as topic:
         print("I am", node.id.short())
         listening = asyncio.create_task(listen(topic))
         lines = read_lines()

@@ -29,8 +29,11 @@ class TimeoutError(DttError, builtins.TimeoutError):
 
 
 class UnconfirmedError(TimeoutError):
-    """``set`` or ``delete`` has reached its time limit while it waited for ``stores``. The write has happened all the
-    same, and the node goes on spreading it."""
+    """A message or a write has happened, but no other member has confirmed it in time.
+
+    ``close`` raises it for a topic without a log, whose newest message or write may then be lost. ``set`` and ``delete``
+    raise it when they have waited for ``stores`` in vain, and the node goes on spreading the write.
+    """
 
 
 class BindError(DttError, OSError):

@@ -8,7 +8,7 @@ import contextvars
 import logging
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar
 
@@ -114,7 +114,7 @@ class Reader(Generic[T]):
         self._filling = threading.RLock()
         self._ended = False
 
-    def __aiter__(self) -> Self:
+    def __aiter__(self) -> AsyncIterator[T]:
         return self
 
     async def __anext__(self) -> T:
@@ -139,7 +139,7 @@ class Reader(Generic[T]):
             with contextlib.suppress(IndexError):
                 return buffer.popleft()
 
-    def __iter__(self) -> Self:
+    def __iter__(self) -> Iterator[T]:
         return self
 
     def __next__(self) -> T:
@@ -300,7 +300,10 @@ class Subscription:
         "_calling",
         "_context",
         "_events",
+        "_handled",
+        "_is_named_reader",
         "_loop",
+        "_marker",
         "_number",
         "_thread",
         "_watchdog",
@@ -316,6 +319,9 @@ class Subscription:
         _qt.watch_exit()
         self._callback = callback
         self._events = Events(queue, keep=keep)
+        self._marker = queue.marker()
+        self._is_named_reader = queue.is_named_reader()
+        self._handled = 0
         self._context = contextvars.copy_context()
         #: Held from taking an event to the end of its call, so that closing can wait for the call.
         self._calling = threading.RLock()
@@ -362,12 +368,29 @@ class Subscription:
 
     def _deliver(self, event: Event) -> None:
         try:
-            if _qt.begin_call(self):
-                self._context.run(self._callback, event)
-            else:
+            if not _qt.begin_call(self):
                 self._events.close()
+                return
+            self._context.run(self._callback, event)
         finally:
             _qt.end_call(self)
+        self._mark_handled()
+
+    def _mark_handled(self) -> None:
+        if self._marker is not None:
+            self._handled += 1
+            self._marker.mark_handled(self._handled)
+
+    def _note_exception(self) -> None:
+        """Follows the report of a callback's exception."""
+        if not self._is_named_reader:
+            self._mark_handled()
+            return
+
+        # The commit of the next message would cover this one.
+        self._events.close()
+        text = "a callback of log.reader raised, so its subscription is closed; a new one begins after the last commit"
+        _logging.hand_over(_logging.logger, logging.ERROR, text)
 
     def _run(self) -> None:
         """Makes the calls in a thread of their own."""
@@ -382,6 +405,7 @@ class Subscription:
                     return
                 except BaseException as error:
                     _services.report(error)
+                    self._note_exception()
         finally:
             self._events.close()
 
@@ -432,6 +456,7 @@ class Subscription:
         except BaseException as error:
             context = {"message": "a dtt callback raised", "exception": error, "callback": self._callback}
             loop.call_exception_handler(context)
+            self._note_exception()
 
     def _schedule(self, loop: asyncio.AbstractEventLoop) -> None:
         """Has the loop, which runs in this thread, take the next turn as soon as there is an event."""

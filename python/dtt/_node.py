@@ -10,9 +10,9 @@ import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
 from types import TracebackType
-from typing import TYPE_CHECKING, overload
+from typing import TYPE_CHECKING, ClassVar, overload
 
-from dtt import _dtt, _logging, _requests, _stats, _wait
+from dtt import _closing, _dtt, _logging, _requests, _stats, _wait
 from dtt._access import ticket_of
 from dtt._address import NodeAddr, PeerPath
 from dtt._blocks import Blocks
@@ -23,6 +23,7 @@ from dtt._errors import ClosedError, DttError
 from dtt._events import Subscription
 from dtt._joining import Arguments, JoinOptions
 from dtt._options import NodeConfig, NodeOptions
+from dtt._resuming import Position
 from dtt._stats import NodeStats
 from dtt._topic import Joining, Topic
 
@@ -56,16 +57,21 @@ class BaseNode:
         "_key_lasts",
         "_lock",
         "_native",
+        "_positions",
         "_start_config",
         "_subscriptions",
         "_was_closed",
     )
+
+    #: Whether the first subscriber of a topic with a log has the program's position in that log.
+    _resumes: ClassVar[bool] = True
 
     def __init__(self, config: NodeConfig | None = None, /, **options: Unpack[NodeOptions]) -> None:
         self._native: _dtt.Node | None = None
         self._was_closed = False
         self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
         self._blocks = Blocks()
+        self._positions: dict[TopicId, Position] = {}
         # Reentrant, since a signal handler may close the node while it starts.
         self._lock = threading.RLock()
         self._call: _dtt.Call[_dtt.Node] | None = None
@@ -128,7 +134,7 @@ class BaseNode:
                 raise ClosedError("the node is closed")
             if self._native is None and self._call is None:
                 _logging.refresh()
-                self._call = _dtt.start_node(self._start_config, self._key_lasts)
+                self._call = _dtt.start_node(self._start_config, self._key_lasts, self._resumes)
                 _wait.end_with_worker()
             return self._call
 
@@ -146,6 +152,9 @@ class BaseNode:
     def _end(self) -> _dtt.Call[_dtt.Node] | None:
         """Marks the node as closed. Returns the start that is still under way, if there is one. The node closes when
         that is done, even if nobody waits."""
+        for position in list(self._positions.values()):
+            position.end()
+
         with self._lock:
             self._was_closed = True
             call = self._call
@@ -378,15 +387,22 @@ class Node(BaseNode):
         await _wait.result(self._running().resume())
 
     async def close(self) -> None:
-        """Closes all topics, tells the peers and closes all connections, within ``close_timeout``. It also waits until its
-        logs are closed. This closes every handle. Closing twice is fine.
-        If the caller stops waiting, closing goes on in the background."""
+        """Closes all topics as :meth:`Topic.close` does, and raises like that call. So a topic without a log first waits
+        until a member has its newest message and write. Then the node tells its peers, and closes all connections.
+
+        This closes every handle. Closing twice is fine. A cancellation ends the wait, and the rest of closing goes on in the
+        background.
+        """
+        await self._close(_closing.interruption())
+
+    async def _close(self, error: BaseException | None) -> None:
         _requests.closes()
         if (call := self._end()) is not None:
             await _wait.done(call)
             self._ended(call)
         if self._native is not None:
-            await _wait.result(self._native.close())
+            with _closing.yielding_to(error, self._native):
+                await _wait.result(self._native.close())
 
     async def __aenter__(self) -> Node:
         return await self.start()
@@ -394,4 +410,4 @@ class Node(BaseNode):
     async def __aexit__(
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.close()
+        await self._close(value)

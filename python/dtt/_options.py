@@ -305,7 +305,7 @@ class NodeConfig(NodeBase):
     max_message_size: int = 4096
     """The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
     value. Limits: 512 to 1MiB."""
-    close_timeout: Duration = 2.0
+    close_timeout: Duration | None = None
     """The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
     Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
     which a topic without a log waits for an acknowledgment."""
@@ -353,7 +353,7 @@ class NodeOptions(TypedDict, total=False):
     address_lookups: AddressLookups
     port_mapping: bool
     max_message_size: int
-    close_timeout: Duration
+    close_timeout: Duration | None
     lan: bool
     ca_file: str | PathLike[str] | None
     proxy: str | None

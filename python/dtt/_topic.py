@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import typing
 import warnings
 import weakref
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from types import EllipsisType, TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypeVar, cast
 
-from dtt import _dtt, _requests, _stats, _wait
+from dtt import _closing, _dtt, _requests, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._blocks import Blocks, EndedHandle, Join, SharedTopic
@@ -22,6 +23,7 @@ from dtt._joining import Arguments, check_handler, check_thread
 from dtt._members import Member, id_of
 from dtt._options import Protocol
 from dtt._requests import MemberResponse, RequestHandler
+from dtt._resuming import LoggedEvents, NamedReaderEvents, Position, ResumingEvents
 from dtt._stats import DhtHealth, TopicStats
 from dtt._values import Value
 
@@ -49,6 +51,7 @@ class _Node(typing.Protocol):
     """What a topic needs of its node."""
 
     _blocks: Blocks
+    _positions: dict[TopicId, Position]
     _subscriptions: weakref.WeakSet[Subscription]
 
     @property
@@ -158,8 +161,14 @@ class BaseTopic:
         subscriber that falls behind by more than ``event_capacity`` events loses the oldest ones, and gets
         :class:`Lagged`.
 
+        With a log, the topic's first subscriber resumes. It gets what the last run has left unhandled and what was
+        published meanwhile, flagged :attr:`Received.replayed`, and it reads from the log when it falls behind. An event
+        counts as handled when the program asks for the next one. So does the last event of a loop that ``break`` or
+        ``return`` has left, once the same task closes the queue, the topic or the node. A message may come again, but
+        none is skipped.
+
         With the option ``log.reader``, the subscriber begins as if ``after`` were the cursor of the last
-        :meth:`Topic.commit`. That is how a program resumes after a restart.
+        :meth:`Topic.commit`. It goes back to that commit when an exception has left its loop.
 
         With ``after``, the subscriber reads the topic's log instead, and then follows new messages. Pass the
         :attr:`Received.cursor` of the last message that the program has handled, or None for the whole log. Save the
@@ -213,8 +222,10 @@ class BaseTopic:
         """
         if timeout is not None:
             seconds("timeout", timeout)
-        queue = self._subscribed() if after is ... else LogQueue(self._native, after or 0)
-        return self._track(Events(queue, timeout, (self._node, self._rotation)))
+        keep = (self._node, self._rotation)
+        if after is ...:
+            return self._events_of(self._subscribed(), timeout, keep)
+        return self._track(Events(LogQueue(self._native, after or 0), timeout, keep))
 
     def stored_after(self, cursor: int | None = None) -> Events:
         """What the topic's log has now after this :attr:`Received.cursor`, or all of it, for ``for`` or ``async for``.
@@ -293,9 +304,10 @@ class BaseTopic:
         a loop, a daemon thread makes the calls, and their exceptions go to ``threading.excepthook``. Pass
         ``thread=True`` in blocking code, since Jupyter and ASGI servers run such code inside their own loop.
 
-        The next call follows after an exception. Only SystemExit and KeyboardInterrupt close the subscription: they
-        leave the loop, or appear in the log if a thread makes the calls. ``callback`` may call anything of dtt, also
-        ``close``.
+        An event counts as handled when its call has ended, and the next call follows also after an exception. With
+        ``log.reader``, an exception closes the subscription instead, so that no later commit covers the failed message.
+        SystemExit and KeyboardInterrupt always close it: they leave the loop, or appear in the log if a thread makes the
+        calls. ``callback`` may call anything of dtt, also ``close``.
 
         Raises:
 
@@ -342,8 +354,23 @@ class BaseTopic:
     def _of_own(self) -> Events:
         if self._own is None:
             # This also works for a closed topic, whose events can still be read.
-            self._own = self._track(Events(self._native.subscribe()))
+            self._own = self._events_of(self._native.subscribe(), None, None)
         return self._own
+
+    def _events_of(self, queue: _dtt.Queue, timeout: Duration | None, keep: object) -> Events:
+        if queue.is_named_reader():
+            return self._track(NamedReaderEvents(queue, timeout, keep, functools.partial(_subscribe, self._native)))
+        if (marker := queue.marker()) is None:
+            return self._track(Events(queue, timeout, keep))
+
+        position = Position(marker)
+        self._node._positions[self._id] = position
+        return self._track(ResumingEvents(queue, timeout, keep, position))
+
+    def _end_position(self) -> None:
+        """Comes before closing, since a closed log takes no mark."""
+        if (position := self._node._positions.get(self._id)) is not None:
+            position.end()
 
     def _track(self, reader: _R) -> _R:
         """Has a reader end with this handle's last block."""
@@ -383,6 +410,7 @@ class BaseTopic:
         with self._node._blocks.lock:
             if self._has_ended():
                 return None
+            self._end_position()
             closing = self._node._blocks.leave(self._shared, self._native)
             if closing is not None or self._native in self._shared.blocks:
                 return closing
@@ -396,12 +424,11 @@ class BaseTopic:
 
     def _begin_close(self) -> _dtt.Call[None]:
         self._rejoin = None
+        self._end_position()
         return self._native.close()
 
     def _subscribed(self) -> _dtt.Queue:
-        if self.closed:
-            raise ClosedError("the topic is closed")
-        return self._native.subscribe()
+        return _subscribe(self._native)
 
     def __repr__(self) -> str:
         stands = "forked" if _wait.is_forked() else self.state or "closed"
@@ -411,9 +438,12 @@ class BaseTopic:
 class Topic(BaseTopic):
     """A topic that has been joined. Made by :meth:`Node.join`; an async iterator over its events.
 
-    ``async for event in topic`` reads the one queue of this handle, however often it begins. :meth:`events` returns
-    further independent ones. Leaving an ``async with`` block ends this handle with its iterations and subscriptions.
-    The topic closes when the last open block of its handles ends.
+    ``async for event in topic`` reads the one queue of this handle, however often it begins. With ``log.reader``, each
+    such loop begins after the last commit. :meth:`events` returns further independent queues.
+
+    Leaving an ``async with`` block ends this handle with its iterations and subscriptions. The topic closes when the last
+    open block of its handles ends, as by :meth:`close`. If an exception ends that block, closing waits for no
+    acknowledgment.
 
     Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
     payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
@@ -444,8 +474,7 @@ class Topic(BaseTopic):
         within ``delivery.recent`` (3 s).
 
         Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
-        after :meth:`flush` a loss of power. Members download a content above 128 KiB, so confirm it before closing the
-        topic.
+        after :meth:`flush` a loss of power. Without a log, :meth:`close` waits until a member has the newest message.
 
         Raises:
 
@@ -731,13 +760,16 @@ class Topic(BaseTopic):
         messages, so a fast reader can commit once for many.
 
         A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. None saves nothing: a
-        message to the neighbors has no cursor. While the node is suspended, the call waits.
+        message to the neighbors has no cursor.
+
+        Commits are saved in the order of their calls. While the node is suspended, the call waits until the node resumes,
+        or until the subscriber, the topic or the node closes.
 
         Raises:
 
         - InvalidArgumentError: the topic has no ``log.reader``, or the cursor is not one of this log.
         - StorageError: the log cannot be written, as on a full disk.
-        - ClosedError: the topic is closed.
+        - ClosedError: the topic is closed, or the subscriber was closed while the node is suspended.
 
         Example, in which each run handles one message:
 
@@ -802,14 +834,27 @@ class Topic(BaseTopic):
         return DhtHealth(**await _wait.result(self._native.dht_health()))
 
     async def close(self) -> None:
-        """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine. Raises
-        StorageError if the disk has refused the rest of the log; the topic is closed all the same."""
-        _requests.closes()
-        await _wait.result(self._begin_close())
+        """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their queues.
 
-    def __aiter__(self) -> Topic:
-        return self
+        Without a log, the call first waits until another member has acknowledged the newest message and write. That wait
+        ends 30 s after the :meth:`broadcast` or :meth:`set`, or later while bytes move. A given ``close_timeout`` replaces
+        the 30 s, and ``delivery.confirm_on_close=false`` turns the wait and its error off. A cancellation ends the wait.
+
+        The rest takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine, and repeats no
+        error.
+
+        Raises, although the topic is closed all the same:
+
+        - UnconfirmedError: no other member has acknowledged the newest message or write, which may be lost.
+        - StorageError: the disk has refused the rest of the log.
+        """
+        _requests.closes()
+        with _closing.yielding_to(_closing.interruption(), self._native):
+            await _wait.result(self._begin_close())
+
+    def __aiter__(self) -> AsyncIterator[Event]:
+        own = self._of_own()
+        return own._loop_over_topic(self) if isinstance(own, LoggedEvents) else self
 
     async def __anext__(self) -> Event:
         """The next event of the handle's queue. The iteration ends when the topic is closed and everything has been
@@ -826,7 +871,14 @@ class Topic(BaseTopic):
     ) -> None:
         if (closing := self._leave_block()) is not None:
             _requests.closes()
-            await _wait.result(closing)
+            with _closing.yielding_to(value, self._native):
+                await _wait.result(closing)
+
+
+def _subscribe(topic: _dtt.Topic) -> _dtt.Queue:
+    if topic.state() is None:
+        raise ClosedError("the topic is closed")
+    return topic.subscribe()
 
 
 def message_id(sent: tuple[NodeId, int, int] | None) -> MessageId | None:

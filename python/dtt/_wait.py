@@ -18,7 +18,7 @@ import weakref
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from dtt import _clock, _dtt, _green, _logging, _services, _timers
+from dtt import _clock, _closing, _dtt, _green, _logging, _services, _timers
 from dtt._errors import ClosedError, DttError, ForkedError
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ class _Stage(enum.Enum):
 
 _stage = _Stage.RUNNING
 #: Held while the nodes close at exit. A real thread waits for it, also under gevent.
-_closing: threading.Lock = _green.original("_thread", "allocate_lock")()
+_closing_nodes: threading.Lock = _green.original("_thread", "allocate_lock")()
 #: Held from the exit on, unless there is no thread to park.
 _parking: threading.Lock = _green.original("_thread", "allocate_lock")()
 
@@ -139,7 +139,7 @@ def _wake() -> None:
         _wake_each(numbers)
 
     _services.detach("dtt-wake")
-    with _closing:
+    with _closing_nodes:
         is_nobody_parked = _parking.acquire(timeout=PARKING_LIMIT)
 
     _stage = _Stage.UNPARKED
@@ -321,22 +321,33 @@ def block(call: _dtt.Call[T]) -> T:
         raise
 
 
-def end() -> None:
+def end(has_failed: bool = False) -> None:
     """Closes all nodes and ends the threads of this package before the interpreter ends."""
-    global _stage
     if _stage is not _Stage.RUNNING or is_forked():
         return
 
     threading.excepthook = functools.partial(_report_unless_closed, threading.excepthook)
     _parking.acquire()
-    with _closing:
+    try:
+        _close_nodes(has_failed or _closing.has_program_failed())
+    finally:
+        _end_threads()
+
+
+def _close_nodes(has_failed: bool) -> None:
+    global _stage
+    with _closing_nodes:
         # Only that thread can end the parking, and Python starts no thread at exit.
         _stage = _Stage.PARKING if _services.is_running("dtt-wake") else _Stage.UNPARKED
         _dtt.stop_wakes()
-        with contextlib.suppress(Exception):
-            _dtt.close_all_nodes()
-        _logging.flush()
+        try:
+            with contextlib.suppress(Exception):
+                _dtt.close_all_nodes(has_failed)
+        finally:
+            _logging.flush()
 
+
+def _end_threads() -> None:
     for stop in (_dtt.stop_rotations, _dtt.stop_log, _timers.stop):
         stop()
     _services.join(THREADS_LIMIT)
@@ -410,7 +421,7 @@ def _end_worker() -> None:
         return
 
     # Before Python 3.13, the worker has yet to print its exception, and then joins its threads.
-    after_threads(end)
+    after_threads(functools.partial(end, _closing.is_failure(sys.exc_info()[1])))
 
 
 def after_threads(then: Callable[[], None]) -> None:

@@ -14,11 +14,11 @@ Ctrl-C ends a wait. Several threads may use nodes and topics.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
-from dtt import _green, _logging, _stats, _wait
+from dtt import _closing, _green, _logging, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._blocks import Join
@@ -29,6 +29,7 @@ from dtt._joining import Arguments, JoinOptions
 from dtt._members import Member, id_of
 from dtt._node import BaseNode, SyncReport
 from dtt._requests import MemberResponse
+from dtt._resuming import LoggedEvents
 from dtt._stats import DhtHealth, NodeStats
 from dtt._topic import BaseTopic, MessageId, _Node, checked_cursor, message_id, parts, read_limit, write_limits
 from dtt._values import Value
@@ -43,8 +44,11 @@ class Topic(BaseTopic):
     """A topic that has been joined. Made by :meth:`Node.join`; an iterator over its events.
 
     ``for event in topic`` reads the one queue of this handle, however often it begins, and ends when the topic is
-    closed. :meth:`events` returns further independent ones. Leaving a ``with`` block ends this handle with its
-    iterations and subscriptions. The topic closes when the last open block of its handles ends.
+    closed. With ``log.reader``, each such loop begins after the last commit. :meth:`events` returns further independent
+    queues.
+
+    Leaving a ``with`` block ends this handle with its iterations and subscriptions. The topic closes when the last open
+    block of its handles ends, as by :meth:`close`. If an exception ends that block, closing waits for no acknowledgment.
 
     :class:`dtt.Topic` says what differs in protocol version 1. In the examples, ``ada`` and ``bob`` are two running
     nodes.
@@ -341,13 +345,22 @@ class Topic(BaseTopic):
         return DhtHealth(**_wait.block(self._native.dht_health()))
 
     def close(self) -> None:
-        """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine. Raises
-        StorageError if the disk has refused the rest of the log; the topic is closed all the same."""
-        _wait.block(self._begin_close())
+        """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their queues.
 
-    def __iter__(self) -> Topic:
-        return self
+        Without a log, the call first waits about 30 s at most until another member has acknowledged the newest message and
+        write. Ctrl-C ends the wait. See :meth:`dtt.Topic.close` for the details.
+
+        Raises, although the topic is closed all the same:
+
+        - UnconfirmedError: no other member has acknowledged the newest message or write, which may be lost.
+        - StorageError: the disk has refused the rest of the log.
+        """
+        with _closing.yielding_to(_closing.interruption(), self._native):
+            _wait.block(self._begin_close())
+
+    def __iter__(self) -> Iterator[Event]:
+        own = self._of_own()
+        return own._loop_over_topic(self) if isinstance(own, LoggedEvents) else self
 
     def __next__(self) -> Event:
         """The next event of the handle's queue. The iteration ends when the topic is closed and everything has been
@@ -363,7 +376,8 @@ class Topic(BaseTopic):
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
         if (closing := self._leave_block()) is not None:
-            _wait.block(closing)
+            with _closing.yielding_to(value, self._native):
+                _wait.block(closing)
 
 
 class Node(BaseNode):
@@ -512,14 +526,21 @@ class Node(BaseNode):
         _wait.block(self._running().resume())
 
     def close(self) -> None:
-        """Closes all topics, tells the peers and closes all connections, within ``close_timeout``. It also waits until its
-        logs are closed. This closes every handle. Closing twice is fine.
-        After Ctrl-C, closing goes on in the background."""
+        """Closes all topics as :meth:`Topic.close` does, and raises like that call. So a topic without a log first waits
+        until a member has its newest message and write. Then the node tells its peers, and closes all connections.
+
+        This closes every handle. Closing twice is fine. Ctrl-C ends the wait, and the rest of closing goes on in the
+        background.
+        """
+        self._close(_closing.interruption())
+
+    def _close(self, error: BaseException | None) -> None:
         if (call := self._end()) is not None:
             _wait.block_done(call)
             self._ended(call)
         if self._native is not None:
-            _wait.block(self._native.close())
+            with _closing.yielding_to(error, self._native):
+                _wait.block(self._native.close())
 
     def __enter__(self) -> Node:
         return self.start()
@@ -527,4 +548,4 @@ class Node(BaseNode):
     def __exit__(
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.close()
+        self._close(value)

@@ -16,6 +16,9 @@ use crate::{bytes::wrong_type, error::Fault, ids::SecretKey};
 
 const LOG_LIMITS: [&str; 2] = ["log.keep", "log.size"];
 
+/// A given value also limits the wait for an acknowledgment, even if it equals the default. So in Python, None stands for the default.
+const CLOSE_TIMEOUT: &str = "close_timeout";
+
 /// A program's time in seconds.
 pub(crate) fn seconds(name: &str, seconds: f64) -> PyResult<Duration> {
     Duration::try_from_secs_f64(seconds).map_err(|_| {
@@ -130,6 +133,9 @@ fn value<'py>(py: Python<'py>, row: &Row, text: &str) -> PyResult<Bound<'py, PyA
 /// limits.
 #[pyfunction]
 pub(crate) fn check_option<'py>(key: &str, value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+    if key == CLOSE_TIMEOUT && value.is_none() {
+        return Ok(value.clone());
+    }
     let row = options::row(key).map_err(Fault::from)?;
     self::value(value.py(), row, &show_option(key, value)?)
 }
@@ -188,6 +194,7 @@ fn set_group(options: &mut Options, scope: Scope, prefix: &str, object: &Bound<'
             "enabled" if object.is_none() => options.set(row.key, "false").map_err(Fault::from)?,
             "enabled" => {}
             _ if object.is_none() => {}
+            CLOSE_TIMEOUT if object.getattr(CLOSE_TIMEOUT)?.is_none() => {}
             name if is_unset_limit(row, &object.getattr(name)?)? => {}
             name => set(options, row, &object.getattr(name)?)?,
         }

@@ -12,7 +12,7 @@ pub(crate) struct FaultKind(u16);
 impl FaultKind {
     /// This is the child of a process that used the engine. The engine has no such kind.
     pub(crate) const FORKED: Self = Self(1000);
-    /// A write of a value has timed out after it has happened. The engine's kind is that of any timeout.
+    /// A write or a message has happened, and nobody has confirmed it in time. The engine's kind is that of any timeout.
     const UNCONFIRMED: Self = Self(1001);
     /// A log cannot be opened. The engine's kind is that of any wrong argument.
     const LOG_PATH: Self = Self(1002);
@@ -59,6 +59,7 @@ impl From<Error> for Fault {
         let kind = match error {
             _ if error.is_log_locked() => FaultKind::LOG_LOCKED,
             Error::InvalidArgument { argument: "log.path" | "dir", .. } => FaultKind::LOG_PATH,
+            Error::Unacknowledged { .. } => FaultKind::UNCONFIRMED,
             _ if error.is_written() => FaultKind::UNCONFIRMED,
             _ => FaultKind::of(error.kind()),
         };

@@ -18,6 +18,7 @@ mod ids;
 mod join_target;
 mod log;
 mod log_limits;
+mod loops;
 mod mailbox;
 mod member;
 mod node;
@@ -65,6 +66,8 @@ mod _dtt {
     #[pymodule_export]
     use super::log_limits::saved_log_limits;
     #[pymodule_export]
+    use super::loops::{LoopEnd, LoopGuard};
+    #[pymodule_export]
     use super::mailbox::{stop_wakes, take_wakes};
     #[pymodule_export]
     use super::node::{Node, check_node_config, close_all_nodes, id_of_folder, parse_key_file, start_node};
@@ -73,7 +76,7 @@ mod _dtt {
     #[pymodule_export]
     use super::process::block_signals;
     #[pymodule_export]
-    use super::queue::Queue;
+    use super::queue::{Marker, Queue};
     #[pymodule_export]
     use super::requests::{Reply, Requests};
     #[pymodule_export]

@@ -1,8 +1,8 @@
 //! Nodes, and how they close at the end of the process.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::mpsc, thread, time::Duration};
 
-use dtt_core::JoinOptions;
+use dtt_core::{JoinOptions, PositionOwner};
 use dtt_embed::join_target::Joining;
 use pyo3::{IntoPyObjectExt, prelude::*, types::PyDict};
 
@@ -19,9 +19,12 @@ use crate::{
     topic::Topic,
 };
 
-/// A running node.
+/// How often the exit looks for a signal while the nodes close.
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A running node, and whose position its subscribers move in a log.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Node(Engine<dtt_core::Node>);
+pub(crate) struct Node(Engine<dtt_core::Node>, PositionOwner);
 
 /// Checks the options of a node.
 #[pyfunction]
@@ -29,13 +32,14 @@ pub(crate) fn check_node_config(config: &Bound<'_, PyAny>) -> PyResult<()> {
     node_config(config).map(drop)
 }
 
-/// Starts a node with the options of a `NodeConfig`.
+/// Starts a node with the options of a `NodeConfig`. `resumes` says whether a topic's first subscriber has the program's position.
 #[pyfunction]
-pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool) -> PyResult<Call> {
+pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool, resumes: bool) -> PyResult<Call> {
     let config = node_config(config)?;
     let config = if has_lasting_key { config } else { config.with_temporary_key() };
     let spawn = async { dtt_core::Node::spawn(config).await.map_err(Fault::of_start) };
-    Ok(Call::begin(spawn, |py, node| Ok(Py::new(py, Node(Engine::new(node)))?.into_any()))?)
+    let owner = if resumes { PositionOwner::Program } else { PositionOwner::Nobody };
+    Ok(Call::begin(spawn, move |py, node| Ok(Py::new(py, Node(Engine::new(node), owner))?.into_any()))?)
 }
 
 /// A folder's absolute path, and the id of the node that runs on it. Creates the folder and its key if they are missing.
@@ -83,7 +87,7 @@ impl Node {
         given: &Bound<'_, PyDict>,
     ) -> PyResult<Call> {
         let (node, place) = (self.0.get()?.clone(), join_target::place(place, secret)?);
-        let mut options = JoinOptions::default().options(given_limits(given)?);
+        let mut options = JoinOptions::default().position_owner(self.1).options(given_limits(given)?);
         let timeout = timeout.map(|timeout| seconds("timeout", timeout)).transpose()?;
         let (nick, status) = shown;
         let nick = nick.map(|nick| text(&nick, "nick")).transpose()?;
@@ -173,7 +177,13 @@ impl Node {
     /// Closes all topics and all connections.
     fn close(&self) -> Result<Call, Fault> {
         let closing = self.0.get()?.begin_close();
-        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) }, nothing)
+        Call::try_now(async move { closing.wait().await.result() }, nothing)
+    }
+
+    /// No topic waits for an acknowledgment when it closes, or not any longer.
+    fn end_close_wait(&self) -> Result<(), Fault> {
+        self.0.get()?.end_close_wait();
+        Ok(())
     }
 
     /// Closes in the background. This is for a node that the program has forgotten, while something still has one of
@@ -189,10 +199,35 @@ impl Node {
     }
 }
 
-/// Closes all nodes, and waits for it without the interpreter's lock.
+/// Closes all nodes, and waits for it without the interpreter's lock. If the program has failed, no topic waits for an acknowledgment.
+/// A signal handler's exception ends those waits too, and is raised once the nodes are closed.
 #[pyfunction]
-pub(crate) fn close_all_nodes(py: Python<'_>) -> PyResult<()> {
+pub(crate) fn close_all_nodes(py: Python<'_>, has_failed: bool) -> PyResult<()> {
     runtime::not_forked()?;
-    py.detach(dtt_core::close_all_nodes);
-    Ok(())
+    if has_failed {
+        dtt_core::end_all_close_waits();
+    }
+
+    // This thread has to stay free for Python's signal handlers.
+    let (running, ended) = mpsc::channel::<()>();
+    let closer = thread::Builder::new().name("dtt-exit".to_owned()).spawn(move || {
+        dtt_embed::signals::block();
+        dtt_core::close_all_nodes();
+        drop(running);
+    });
+    if closer.is_err() {
+        py.detach(dtt_core::close_all_nodes);
+        return Ok(());
+    }
+
+    py.detach(move || {
+        let mut signaled = Ok(());
+        while ended.recv_timeout(SIGNAL_POLL_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            if let Some(Err(error)) = Python::try_attach(|py| py.check_signals()) {
+                dtt_core::end_all_close_waits();
+                signaled = Err(error);
+            }
+        }
+        signaled
+    })
 }

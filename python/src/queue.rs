@@ -16,6 +16,10 @@ use crate::{error::Fault, event::Maker, mailbox::WAKES, runtime};
 #[pyclass(frozen, module = "dtt._dtt")]
 pub(crate) struct Queue(dtt_embed::Queue);
 
+/// Moves the position of the subscriber that resumes. It works until the topic closes, also without its queue.
+#[pyclass(frozen, module = "dtt._dtt")]
+pub(crate) struct Marker(dtt_core::Marker);
+
 /// Wakes a wait of Python by its number.
 struct Wait(u64);
 
@@ -68,6 +72,16 @@ impl Queue {
         }
     }
 
+    /// None unless the log saves this subscriber's position.
+    fn marker(&self) -> Option<Marker> {
+        self.0.marker().map(Marker)
+    }
+
+    /// Whether the subscriber began after the last commit of `log.reader`.
+    fn is_named_reader(&self) -> bool {
+        self.0.is_named_reader()
+    }
+
     /// Removes a wait.
     fn disarm(&self, token: u64) {
         self.0.forget(token);
@@ -77,6 +91,17 @@ impl Queue {
     fn close(&self) -> Result<(), Fault> {
         runtime::not_forked()?;
         self.0.discard();
+        Ok(())
+    }
+}
+
+#[pymethods]
+impl Marker {
+    /// The program has handled the first `count` events of the queue.
+    fn mark_handled(&self, py: Python<'_>, count: u64) -> Result<(), Fault> {
+        runtime::not_forked()?;
+        // The mark is a write to the log's journal, which a slow disk may hold up.
+        py.detach(|| self.0.mark_handled(count));
         Ok(())
     }
 }

@@ -172,8 +172,7 @@ impl Topic {
     /// Saves the position of the topic's reader.
     #[pyo3(signature = (cursor))]
     fn commit(&self, cursor: Option<u64>) -> Result<Call, Fault> {
-        let topic = self.0.get()?.clone();
-        Call::begin(async move { topic.commit(cursor).await }, nothing)
+        Call::begin(self.0.get()?.commit(cursor), nothing)
     }
 
     /// Waits until all that is in the topic's log survives a loss of power.
@@ -428,7 +427,13 @@ impl Topic {
     /// Closes the topic.
     fn close(&self) -> Result<Call, Fault> {
         let closing = self.0.get()?.begin_close();
-        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) }, nothing)
+        Call::try_now(async move { closing.wait().await.result() }, nothing)
+    }
+
+    /// Closing does not wait for an acknowledgment, or not any longer.
+    fn end_close_wait(&self) -> Result<(), Fault> {
+        self.0.get()?.end_close_wait();
+        Ok(())
     }
 }
 

@@ -26,6 +26,9 @@ import dtt
 #: If the first stores fail, the look that finds somebody may come after 80 s only.
 PATIENCE = 120.0
 
+#: The option of a topic whose last message may be lost.
+CARELESS = "delivery.confirm_on_close=false"
+
 #: tools/test/windows runs it there.
 collect_ignore = [] if sys.platform == "win32" else ["test_windows.py"]
 
@@ -69,9 +72,16 @@ def children(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
                 process.kill()
 
 
+class CarelessTestnet(dtt.Testnet):
+    """Most tests close their nodes while nobody is left to acknowledge a last message. ``test_closing.py`` has the default."""
+
+    def node_config(self, **options: Any) -> dtt.NodeConfig:
+        return super().node_config(**options).with_options(CARELESS)
+
+
 @pytest.fixture(scope="session")
 def testnet() -> Iterator[dtt.Testnet]:
-    with dtt.Testnet() as testnet:
+    with CarelessTestnet() as testnet:
         yield testnet
 
 
@@ -123,7 +133,7 @@ def patient(testnet: dtt.Testnet) -> dtt.DhtConfig:
 
 def roomy(testnet: dtt.Testnet, capacity: int = 1_000_000) -> dtt.TopicConfig:
     """Options of a topic whose subscribers never lag."""
-    return dtt.TopicConfig(dht=testnet.node_config().topics.dht, event_capacity=capacity)
+    return dataclasses.replace(testnet.node_config().topics, event_capacity=capacity)
 
 
 async def send_all(topic: dtt.Topic, to: dtt.Topic, messages: int) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import PATIENCE, eventually
+from conftest import CARELESS, PATIENCE, eventually
 
 import dtt
 from dtt import _wait, blocking
@@ -32,7 +32,7 @@ def author() -> Iterator[blocking.Topic]:
 
 def without_dht() -> dtt.NodeConfig:
     dht = dtt.DhtConfig(bootstrap=(), server_mode=True, bind_address="127.0.0.1")
-    return dtt.Testnet.node_config_for("127.0.0.1:1", topics=dtt.TopicConfig(dht=dht))
+    return dtt.Testnet.node_config_for("127.0.0.1:1", topics=dtt.TopicConfig(dht=dht)).with_options(CARELESS)
 
 
 def contents(events: Iterable[dtt.Event]) -> Iterator[bytes]:

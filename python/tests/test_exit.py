@@ -24,6 +24,7 @@ from dtt import blocking
 
 # Some programs send without a pause, and a process may stand still for seconds.
 config = dtt.Testnet.node_config_for(sys.argv[1].split(",")).with_options("timeouts.broadcast_timeout=5min")
+config = config.with_options("delivery.confirm_on_close=false")
 
 def ends_here():
     print(time.time(), flush=True)
@@ -329,7 +330,7 @@ awaited = []
 atexit.register(lambda: [thread.join() for thread in awaited])
 import dtt
 
-config = dtt.Testnet.node_config_for(sys.argv[2:])
+config = dtt.Testnet.node_config_for(sys.argv[2:]).with_options("delivery.confirm_on_close=false")
 node = dtt.blocking.Node(config).start()
 topic = node.join(dtt.Ticket.create())
 began = threading.Event()

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import itertools
 import logging
 import signal
 import sys
+import threading
 from datetime import datetime, timezone
 
 import dtt
@@ -90,6 +92,45 @@ def tell_value(id: str, value: dtt.Value) -> None:
 
 def report(removal: dtt.Removal) -> str:
     return listed(removal.kept, removal.is_pending, *removal.unanswered)
+
+
+class HandlerFailed(Exception):
+    pass
+
+
+async def consume_by_loop(id: str, topic: dtt.Topic, failing: bytes) -> None:
+    with contextlib.suppress(HandlerFailed):
+        async for event in topic:
+            if not isinstance(event, dtt.Received):
+                continue
+            if event.content == failing:
+                tell(id, event)
+                raise HandlerFailed
+            if event.cursor is not None:
+                await topic.commit(event.cursor)
+            tell(id, event)
+
+
+async def consume_by_callback(id: str, topic: dtt.Topic, failing: bytes) -> None:
+    loop = asyncio.get_running_loop()
+
+    def handle(event: dtt.Event) -> None:
+        if not isinstance(event, dtt.Received):
+            return
+        if event.content != failing and event.cursor is not None:
+            asyncio.run_coroutine_threadsafe(topic.commit(event.cursor), loop).result()
+        loop.call_soon_threadsafe(tell, id, event)
+        if event.content == failing:
+            raise HandlerFailed
+
+    def report(failure: threading.ExceptHookArgs) -> None:
+        if failure.exc_type is not HandlerFailed:
+            threading.__excepthook__(failure)
+
+    threading.excepthook = report
+    subscription = topic.subscribe(handle, thread=True)
+    while not subscription.closed:
+        await asyncio.sleep(0.01)
 
 
 async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
@@ -297,6 +338,9 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
                 left -= isinstance(event, dtt.Received)
                 if left == 0:
                     break
+        case ["consume", topic, style, failing]:
+            consume = consume_by_loop if style == "loop" else consume_by_callback
+            await consume(id, topics[topic], bytes.fromhex(failing))
         case ["page", topic, cursor, count]:
             for entry in await topics[topic].stored_before(int(cursor) if cursor else None, int(count)):
                 tell(id, entry)
@@ -323,7 +367,9 @@ def ended(id: str, task: asyncio.Task[object]) -> None:
         codes = [
             code for kind in type(error).__mro__ for code, known in BY_KIND.items() if known is kind and code < 1000
         ]
-        flags = (isinstance(error, dtt.UnconfirmedError), isinstance(error, dtt.LogLockedError))
+        # Closing raises the same class, and only a write's error has this flag in other languages.
+        is_written = isinstance(error, dtt.UnconfirmedError) and "confirm_on_close" not in str(error)
+        flags = (is_written, isinstance(error, dtt.LogLockedError))
         refusal = error.refusal if isinstance(error, dtt.RefusedError) else ""
         say(id, "error", codes[0] if codes else 0, *flags, refusal, error)
     else:

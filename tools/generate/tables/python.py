@@ -140,6 +140,9 @@ def alias(option: Option) -> str:
 
 def typed(option: Option) -> tuple[str, str]:
     """The annotation of an option, and its default."""
+    if option.name == "close_timeout":
+        # A given value also limits the wait for an acknowledgment, and a dataclass cannot tell it from an equal default.
+        return "Duration | None", "None"
     match option.kind, option.default_number:
         case "flag", _:
             return "bool", option.default.title()

@@ -58,7 +58,8 @@ async def listen(topic: dtt.Topic, greet_now: asyncio.Event) -> None:
 
 
 async def main(name: str, topic_name: str, bootstrap: str, secret: str) -> None:
-    config = dtt.Testnet.node_config_for(bootstrap.split(","))
+    # Upgrade step: "delivery.confirm_on_close=false"
+    config = dtt.Testnet.node_config_for(bootstrap.split(",")).with_options("delivery.confirm_on_close=false")
     async with dtt.Node(config) as node, node.join(topic_name, secret=secret) as topic:
         now = asyncio.Event()
         tasks = [asyncio.create_task(work) for work in (listen(topic, now), greet(topic, name, now), tell_news(topic))]
