@@ -47,6 +47,43 @@ def test_resume_prints_each_message_once(shell: Shell, tmp_path: Path) -> None:
     assert shell.run("sub", "--history", "9", "--until-caught-up", *PATIENT) == (0, b"1\n2\n3\n4\n", "")
 
 
+def test_a_subscriber_with_a_log_resumes_unless_a_flag_says_where_to_begin(shell: Shell, tmp_path: Path) -> None:
+    fill(shell, tmp_path / "inbox", b"old")
+    log = ("--log", tmp_path / "inbox")
+    # The first run prints nothing, and its log then gets messages that no run has printed.
+    assert shell.run("sub", *log, "--wait", "0")[:2] == (cli.NOBODY, b"")
+    fill(shell, tmp_path / "inbox", b"1", b"2", b"3")
+
+    assert shell.run("sub", *log, "--count", "1") == (0, b"1\n", "")
+    for flag, first in ("--after=0", b"old\n"), ("--history=1", b"3\n"), ("--since=1h", b"old\n"):
+        assert shell.run("sub", *log, flag, "--count", "1") == (0, first, "")
+    assert shell.run("sub", *log, "--count", "1") == (0, b"2\n", "")
+    assert shell.run("sub", *log, "--resume", "--count", "1") == (0, b"3\n", "")
+
+
+@one_way("the subscriber is the holder")
+def test_the_command_leaves_a_programs_position_alone(shell: Shell, tmp_path: Path) -> None:
+    log, key = tmp_path / "log", ("--key-file", tmp_path / "key")
+    program = shell.member(log=log)
+    program.events()
+    program.close()
+
+    writer = shell.member()
+    sub = shell.start("sub", *key, "--log", log)
+    assert sub.stdout is not None
+    writer.joined(PATIENCE)
+    writer.broadcast(b"unread")
+    assert sub.stdout.readline() == b"unread\n"
+    # The check of the topic's health subscribes, and asks for more than one event.
+    for _ in range(2):
+        assert shell.run("status", *key)[0] == 0
+    sub.terminate()
+    sub.wait(PATIENCE)
+
+    events = shell.member(log=log).events(PATIENCE)
+    assert next(event.content for event in events if isinstance(event, dtt.Received)) == b"unread"
+
+
 def test_a_subscriber_starts_before_what_arrives_right_after_its_join(shell: Shell, tmp_path: Path) -> None:
     fill(shell, tmp_path / "inbox", b"old")
     topic = shell.member(log=tmp_path / "inbox")

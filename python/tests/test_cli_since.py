@@ -145,8 +145,12 @@ def test_a_new_and_a_used_log_honor_the_options(
     keeper_with(shell, tmp_path / "keeper", "-3h", "-1h", "+0")
     (tmp_path / "options").write_text(options)
 
-    for _ in range(2):
-        assert sorted(printed(shell, "--log", tmp_path / "inbox", "--config", tmp_path / "options")) == sorted(expected)
+    assert printed(shell, "--log", tmp_path / "used", "--history", "0") == []
+
+    for log in "new", "used":
+        arguments = ("--log", tmp_path / log, "--config", tmp_path / "options")
+        assert sorted(printed(shell, *arguments)) == sorted(expected)
+        assert printed(shell, *arguments) == [], "the second run resumes"
 
 
 @pytest.mark.parametrize(

@@ -280,7 +280,7 @@ def test_a_killed_consumer_loses_nothing_and_repeats_nothing_committed(testnet: 
             last.update(steps)
 
 
-@pytest.mark.parametrize(("option", "flag"), [("dir=data", "--key-file"), ("log.reader=printer", "--resume")])
+@pytest.mark.parametrize(("option", "flag"), [("dir=data", "--key-file"), ("log.reader=printer", "dtt sub --log")])
 def test_the_command_refuses_both_options(testnet: dtt.Testnet, tmp_path: Path, option: str, flag: str) -> None:
     environment = os.environ | {"DTT_CONFIG": option, "DTT_BOOTSTRAP": ",".join(testnet.bootstrap)}
     command = [sys.executable, "-m", "dtt", "sub", str(dtt.Ticket.create()), "--no-lan", "--no-state"]

@@ -27,6 +27,7 @@ from dtt.cli._shared import (
     _history,
     _isolation,
     _limits,
+    _nodes,
     _notices,
     _options,
     _session,
@@ -89,7 +90,7 @@ async def _chat(options: argparse.Namespace) -> int:
     folder = _options.folder(options.save_to)
     config = _configs.node(options, topic=name)
     config = _limits.restore_for_log(options.log or config.topics.log.path, options, config)
-    node = dtt.Node(config)
+    node = _nodes.AsyncNode(config)
     async with contextlib.AsyncExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
         await stack.enter_async_context(node)

@@ -18,7 +18,7 @@ from dtt.cli._keeper._contacts.expected import Lists
 from dtt.cli._keeper._contacts.recorder import Recorder
 from dtt.cli._keeper._kept import Kept, shown
 from dtt.cli._keeper._tickets import Content, TicketFiles
-from dtt.cli._shared import _configs, _files, _health, _ids, _limits, _notices, _session
+from dtt.cli._shared import _configs, _files, _health, _ids, _limits, _nodes, _notices, _session
 from dtt.cli._shared._control.record import Subject
 from dtt.cli._shared._control.server import Holder
 from dtt.cli._shared._exit import REFUSED, Failed
@@ -70,7 +70,7 @@ def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[K
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
         limits = _limits.choose(folder, options, config)
         try:
-            node = stack.enter_context(blocking.Node(_limits.apply(limits.known, config)))
+            node = stack.enter_context(_nodes.BlockingNode(_limits.apply(limits.known, config)))
         except dtt.BindError as error:
             if options.port is None:
                 raise

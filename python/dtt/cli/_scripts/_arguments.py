@@ -59,7 +59,7 @@ Publish messages to all members of a topic. The exit code is 0 if each message w
 
 def add_sub(commands: Any) -> None:
     description = """\
-Print a topic's messages, one per line. With --log and --resume, continue where the last run stopped."""
+Print a topic's messages, one per line. With --log, continue where the last run stopped, unless a flag says where to begin."""
     example = "dtt sub --ticket-file ticket"
     parser = _on_topic(commands, "sub", description, example)
     form = parser.add_mutually_exclusive_group()
@@ -81,7 +81,7 @@ Print a topic's messages, one per line. With --log and --resume, continue where 
     history.add_argument(
         "--history", metavar="COUNT", type=_options.whole_number(0), help="begin with COUNT earlier messages"
     )
-    start.add_argument("--resume", action="store_true", help="begin after the last message printed with this flag")
+    start.add_argument("--resume", action="store_true", help="let --since or --history apply to the first run only")
     parser.add_argument("--until-caught-up", action="store_true", help="exit after catching up with the other members")
     _add_time(parser, "--wait", "exit with 3 if no message comes within this time", None)
 

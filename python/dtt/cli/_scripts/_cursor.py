@@ -1,4 +1,8 @@
-"""How far ``dtt sub --resume`` has printed."""
+"""How far ``dtt sub --log`` has printed.
+
+The engine's resuming subscriber cannot serve here: the command prints cursors and its own node's messages, and its first run may begin
+at a time or a count.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +81,7 @@ class CursorFile:
             self.cursor = _options.cursor(_files.text(saved) or "")
         except argparse.ArgumentTypeError:
             path = _files.shown(self._path)
-            raise OSError(f"--resume: {path} has no cursor; delete it, and some messages are printed again") from None
+            raise OSError(f"the cursor file {path} has no cursor; delete it, and some messages are printed again") from None
         # With a fixed width, each save is one write in place. A full disk shows here, before anything is printed.
         if content != self._record():
             _files.replace(self._path, self._record(), 0o600)
@@ -96,7 +100,7 @@ class CursorFile:
         return self.cursor != 0 or _wait.block(self._topic._native.log_record(CAUGHT_UP)) is not None
 
     def set(self, cursor: int) -> None:
-        """Saves the cursor at which the first run has caught up."""
+        """Saves the cursor at which the first run begins, or has caught up."""
         self.save(cursor)
         if cursor == 0:
             _wait.block(self._topic._native.set_log_record(CAUGHT_UP, b"1"))

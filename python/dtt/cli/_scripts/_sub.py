@@ -53,7 +53,7 @@ def run(options: argparse.Namespace) -> int:
             return _print(topic, Selection(options.since).apply(events), options, signals, None, None)
 
     with target.hold(history=options.history) as (topic, share), contextlib.ExitStack() as stack:
-        saved = stack.enter_context(contextlib.closing(CursorFile(log, topic))) if options.resume else None
+        saved = stack.enter_context(contextlib.closing(CursorFile(log, topic))) if _resumes(options) else None
         share(None)
 
         after, selection, lags = _start_in_log(topic, options, config.delivery, saved)
@@ -67,6 +67,11 @@ def run(options: argparse.Namespace) -> int:
         return _print(topic, selection.apply(events), options, signals, after, saved, starts_later)
 
 
+def _resumes(options: argparse.Namespace) -> bool:
+    """Whether the run begins at the command's cursor, and moves that cursor."""
+    return options.resume or (options.after is None and options.since is None and options.history is None)
+
+
 def _start_in_log(
     topic: blocking.Topic, options: argparse.Namespace, delivery: dtt.DeliveryConfig, saved: CursorFile | None
 ) -> tuple[int, Selection, list[dtt.Lagged]]:
@@ -74,7 +79,12 @@ def _start_in_log(
     count, since = _selection.wanted(options, delivery)
     if options.after is not None:
         return options.after, Selection(), []
-    if saved is not None and (saved.is_set() or (count is None and since is None)):
+    if saved is not None and saved.is_set():
+        return saved.cursor, Selection(), []
+    if saved is not None and count is None and since is None:
+        if not options.resume:
+            # The log fetches from now on, so the next run has to begin here even if this one prints nothing.
+            saved.set(_history.start(topic, 0))
         return saved.cursor, Selection(), []
     if options.since is not None:
         return _selection.cursor_before(topic, options.since), Selection(options.since), []

@@ -29,7 +29,7 @@ BRIDGE_GAP_WAIT = 120
 KEEPER_EVENT_CAPACITY = 65_536
 
 #: The options that the command refuses, since they would compete with its own key files and cursors.
-REPLACED_BY_FLAGS = {"dir": "--key-file, --log and --dir", "log.reader": "dtt sub --resume"}
+REPLACED_BY_FLAGS = {"dir": "--key-file, --log and --dir", "log.reader": "dtt sub --log"}
 
 #: The commands that read or store messages. Any other one must confirm none: a publisher would take them for delivered.
 READERS = ("chat", "sub", "keep", "mqtt")
@@ -68,11 +68,13 @@ def network(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) ->
 def node(options: argparse.Namespace, state_dir: Path | None = None, topic: object = None) -> dtt.NodeConfig:
     """The options of a command's node. Without a ``state_dir`` it takes a free one of this user."""
     is_chat = options.command == "chat"
-    topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
+    # Each command that publishes has waited for its confirmations before it closes, under its own limit and exit code.
+    delivery = dtt.DeliveryConfig(history=HISTORY if is_chat else 0, confirm_on_close=False)
     if options.command == "mqtt":
-        topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(gap_wait=BRIDGE_GAP_WAIT))
+        delivery = dataclasses.replace(delivery, gap_wait=BRIDGE_GAP_WAIT)
+    topics = dtt.TopicConfig(delivery=delivery)
     if options.command == "keep":
-        topics = dtt.TopicConfig(event_capacity=KEEPER_EVENT_CAPACITY)
+        topics = dataclasses.replace(topics, event_capacity=KEEPER_EVENT_CAPACITY)
     config = network(options, lan=True, topics=topics)
     if options.command not in READERS:
         config = config.with_options("delivery.publish_only=true")

@@ -20,6 +20,7 @@ from dtt.cli._shared import (
     _health,
     _isolation,
     _limits,
+    _nodes,
     _notices,
     _offline,
     _options,
@@ -192,7 +193,7 @@ class Target:
     def _open(
         self, holder: Holder, may_leave: bool, options: dtt.JoinOptions
     ) -> Generator[tuple[Host, Callable[[_health.Echo | None], None]], None, None]:
-        with contextlib.closing(holder), blocking.Node(self.config) as node, holder.serving():
+        with contextlib.closing(holder), _nodes.BlockingNode(self.config) as node, holder.serving():
             topic = self._join(node, {"log": self.log, **options})
             log = None if topic.protocol == "v1" else self.log
 
