@@ -2,6 +2,7 @@
 // addresses.
 //
 //	node, err := dtt.NewNode(ctx)
+//	defer node.Close() // waits until another member has the newest message
 //	topic, err := node.Join(ctx, "my-topic", "our secret")
 //	err = topic.Joined(ctx) // waits for the first neighbor
 //	err = topic.Broadcast(ctx, []byte("hello"))

@@ -29,7 +29,7 @@ type Received struct {
 	From NodeID
 	// IsSigned tells whether the author has signed the message. If not, any member may have written it.
 	IsSigned bool
-	// IsReplayed tells that the message was sent before this node joined.
+	// IsReplayed tells that the message was sent before this node joined. A subscriber that resumes may have had it in the last run.
 	IsReplayed bool
 	// Cursor is the message's place in the topic's log: [Topic.SubscribeAfter].
 	Cursor uint64

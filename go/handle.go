@@ -65,11 +65,14 @@ func (h *handle[P]) close(end func(pointer P, err why) status) error {
 	h.lock.Lock()
 	defer h.lock.Unlock()
 	var none P
-	if h.pointer == none {
+	if h.pointer != none {
+		h.cleanup.Stop()
+		h.free(h.pointer)
+		h.pointer = none
+	}
+	// Of two goroutines that close at once, either may have the library's error.
+	if err == closed {
 		return nil
 	}
-	h.cleanup.Stop()
-	h.free(h.pointer)
-	h.pointer = none
 	return err
 }

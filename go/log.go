@@ -16,6 +16,7 @@ import (
 	"context"
 	"log/slog"
 	"runtime/cgo"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -25,10 +26,14 @@ const LevelTrace = slog.LevelDebug - 4
 // The library's levels, from off on.
 var levels = [...]slog.Level{0, slog.LevelError, slog.LevelWarn, slog.LevelInfo, slog.LevelDebug, LevelTrace}
 
+// Whether the library's warnings reach a logger.
+var takesWarnings atomic.Bool
+
 // SetLogger passes the library's log to a logger, with the levels that it has enabled now. It counts for the whole process and replaces
 // the present one. Nil ends the log. No line has secrets in it. The logger's handler must not use nodes or topics.
 func SetLogger(logger *slog.Logger) error {
 	if logger == nil {
+		takesWarnings.Store(false)
 		return try(func(err why) status {
 			return C.dtt_log_set_callback(C.DTT_LOG_OFF, nil, nil, nil, err)
 		})
@@ -41,8 +46,10 @@ func SetLogger(logger *slog.Logger) error {
 	err := try(func(err why) status { return C.set_log(C.int32_t(level), C.uintptr_t(handle), err) })
 	if err != nil {
 		handle.Delete()
+		return err
 	}
-	return err
+	takesWarnings.Store(level >= C.DTT_LOG_WARN)
+	return nil
 }
 
 //export dttLog

@@ -263,11 +263,3 @@ func (n *Node) IsPaused() (paused bool) {
 	})
 	return paused
 }
-
-// Close closes all topics, tells the peers, and frees the node's ports. Calls that wait return [ErrClosed], and so do further calls.
-// Events in subscriptions can still be received. It takes as long as [WithCloseTimeout] says at most, unless a slow disk needs
-// longer to close a log. Closing twice is fine.
-func (n *Node) Close() error {
-	n.topics.Clear()
-	return n.handle.close(func(n *C.dtt_node_t, err why) status { return C.dtt_node_close(n, err) })
-}

@@ -43,10 +43,13 @@ func (t *Topic) StoredBefore(ctx context.Context, cursor, count uint64) ([]Event
 // fast reader can commit once for many.
 //
 // A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. So do not commit a message to the
-// neighbors, whose Cursor is 0. While the node is suspended, the call waits.
+// neighbors, whose Cursor is 0.
+//
+// Commits are saved in the order of their calls. While the node is suspended, the call waits until the node resumes, or until the
+// reader's subscription, the topic or the node closes.
 //
 // The error is [ErrInvalidArgument] if the topic has no reader or the cursor is not one of this log, [ErrSystem] if the log
-// cannot be written, and [ErrClosed] if the topic is closed.
+// cannot be written, and [ErrClosed] if the topic is closed or closing has ended the wait.
 func (t *Topic) Commit(ctx context.Context, cursor uint64) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_commit(t, C.uint64_t(cursor), err)

@@ -50,6 +50,8 @@ type Subscription struct {
 	bell   *bell
 	// Whoever has it waits at the bell.
 	turn chan struct{}
+	// Whether it began after the last commit of [WithLogReader].
+	isNamedReader bool
 }
 
 // Events returns the topic's events, for a loop. The loop ends when the topic is closed and everything has been received. If the
@@ -58,6 +60,9 @@ type Subscription struct {
 // The first loop has the events since the topic was joined (until then, the last 4 MiB of messages are kept). Leaving it loses nothing:
 // the next loop goes on with the next event. A loop that begins while that one runs is an independent subscriber, which begins with the
 // present state and neighbors and ends with the loop.
+//
+// With a log, the first loop resumes where the last run has stopped, as [Topic.Subscribe] says. The event at which a panic, a return or
+// a break leaves the last loop comes again in the next run. With [WithLogReader], each loop begins after the last [Topic.Commit].
 func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		subscription, release, err := t.loop.take(t.Subscribe)
@@ -76,7 +81,7 @@ func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 // loopQueue is the subscription that the loops over [Topic.Events] pass on to each other.
 type loopQueue struct {
 	lock sync.Mutex
-	// It is nil before the first loop.
+	// It is nil before the first loop, and with [WithLogReader].
 	subscription      *Subscription
 	isTaken, isClosed bool
 }
@@ -90,9 +95,15 @@ func (q *loopQueue) take(subscribe func() (*Subscription, error)) (_ *Subscripti
 		return independent, func() { independent.Close() }, err
 	}
 	if q.subscription == nil {
-		if q.subscription, err = subscribe(); err != nil {
+		first, err := subscribe()
+		if err != nil {
 			return nil, nil, err
 		}
+		// The loop's body may fail for an event. If the next loop went on behind that event, its first commit would cover it.
+		if first.isNamedReader {
+			return first, func() { first.Close() }, nil
+		}
+		q.subscription = first
 	}
 	q.isTaken = true
 	return q.subscription, func() { q.change(func() { q.isTaken = false }) }, nil
@@ -121,8 +132,12 @@ func (q *loopQueue) change(change func()) {
 //
 // A subscriber that falls behind by more than [WithEventCapacity] events loses the oldest ones, and gets [Lagged].
 //
+// With a log, the topic's first subscriber resumes. It gets what the last run has left unhandled and what was published meanwhile,
+// flagged IsReplayed, and it reads from the log when it falls behind. An event counts as handled when any goroutine asks for the next
+// one. So a message may come again, but none is skipped.
+//
 // With [WithLogReader], each subscriber is instead like one of [Topic.SubscribeAfter], and begins after the cursor of the
-// last [Topic.Commit]. That is how a program resumes after a restart.
+// last [Topic.Commit].
 //
 // Errors:
 //   - [ErrSystem]: no file descriptor is left.
@@ -167,7 +182,8 @@ func (t *Topic) subscribe(take func(*C.dtt_topic_t, **C.dtt_events_t, why) statu
 		return nil, err
 	}
 	free := func(events *C.dtt_events_t) { C.dtt_events_free(events) }
-	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1)}, nil
+	isNamedReader := bool(C.dtt_events_is_named_reader(events))
+	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1), isNamedReader}, nil
 }
 
 // eventsOf returns a loop that takes a queue of its own, and closes it at its end.
@@ -196,7 +212,7 @@ func (s *Subscription) Events(ctx context.Context) iter.Seq2[Event, error] {
 }
 
 // Next waits for the next event. If several goroutines wait, each event goes to one of them. The error is [ErrClosed] when everything
-// has been received and nothing will come.
+// has been received and nothing will come. For a subscriber that resumes, the call says that all earlier events were handled.
 func (s *Subscription) Next(ctx context.Context) (Event, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

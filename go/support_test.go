@@ -55,7 +55,8 @@ func newNode(t testing.TB, options ...dtt.NodeOption) *dtt.Node {
 	t.Helper()
 	node, err := dtt.NewNode(limit(t), append([]dtt.NodeOption{dtt.WithTestnet(testnet.Bootstrap())}, options...)...)
 	ok(t, err)
-	t.Cleanup(func() { node.Close() })
+	// The test's context has ended by then, so closing waits for no member that has closed before.
+	t.Cleanup(func() { node.CloseContext(t.Context()) })
 	return node
 }
 

@@ -109,7 +109,7 @@ func (t *Topic) waitWithLimit(ctx context.Context, call func(t *C.dtt_topic_t, l
 // [WithDeliveryRecent] (3 s).
 //
 // Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and after
-// [Topic.Flush] a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+// [Topic.Flush] a loss of power. Without a log, [Topic.Close] waits until another member has the newest message.
 //
 // Errors:
 //   - [ErrTooLarge]: the content exceeds [Topic.MaxMessageSize].
@@ -213,12 +213,4 @@ func (t *Topic) DHTHealth(ctx context.Context) (DHTHealth, error) {
 		return DHTHealth{}, err
 	}
 	return newDHTHealth(values[:]), nil
-}
-
-// Close closes the topic with all its handles, and tells the neighbors. Calls that wait return [ErrClosed]. Events in its
-// subscriptions can still be received. Closing twice is fine. The error is [ErrSystem] if the disk has refused the rest of the log.
-func (t *Topic) Close() error {
-	defer t.loop.close()
-	t.node.topics.CompareAndDelete(t.id, t.handle)
-	return t.handle.close(func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_close(t, err) })
 }

@@ -620,7 +620,7 @@ typedef struct dtt_watch_t dtt_watch_t;
 
 // The library calls this function for each event of a queue, one at a time and in order. It may use another thread of
 // its own each time. The event is valid until the callback returns. The callback may block, and may call any dtt
-// function, also those that close and free. It must not throw.
+// function, also those that close and free. It must not throw. If it could not handle its event, it calls dtt_events_fail_callback.
 typedef void (*dtt_event_callback_t)(void *userdata, const dtt_event_t *event);
 
 // The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
@@ -766,16 +766,25 @@ dtt_status_t dtt_node_sync_report(const dtt_node_t *node,
 // Closes the node and all its topics, and tells the peers. Calls that wait for an event or for a neighbor return
 // DTT_CLOSED, and so do further calls. Events in the queues can still be received. Closing frees the node's ports.
 //
-// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
-// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
-// one begins. The call also waits until the logs are closed, however long the disk takes.
-// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
-// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
+// Each topic without a log first waits until another member has acknowledged its newest message and write: see dtt_topic_close.
+//
+// The call then returns when the connected peers could take notice and all callbacks and destructors have returned, but
+// after 2 s at the latest (the option close_timeout). The call also waits until the logs are closed, however long the disk takes.
+// Inside a callback it does not wait for callbacks. Closing twice is fine.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_TIMEOUT: no member has acknowledged a newest message or write, which may be lost. Or callbacks have taken too long, and no
+//   further one begins. The message says which. The node is closed all the same.
+// - DTT_SYSTEM: the disk has refused the rest of a log. The node is closed all the same.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 dtt_status_t dtt_node_close(dtt_node_t *node,
                             dtt_error_t **error);
 
 // dtt_node_close for an event loop: see dtt_topic_close_async.
 dtt_status_t dtt_node_close_async(dtt_node_t *node, dtt_error_t **error);
+
+// dtt_topic_end_close_wait for each topic that the node has now. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_end_close_wait(const dtt_node_t *node, dtt_error_t **error);
 
 // Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
 // may be in a call with this node.
@@ -851,7 +860,7 @@ dtt_status_t dtt_topic_wait_joined(dtt_topic_t *topic, uint64_t timeout_ms, dtt_
 // `delivery.recent` (3 s).
 //
 // Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and after
-// dtt_topic_flush a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+// dtt_topic_flush a loss of power. Without a log, dtt_topic_close waits until another member has the newest message.
 //
 // Any thread. Returns DTT_OK, or:
 // - DTT_TOO_LARGE: the content exceeds dtt_topic_max_message_size.
@@ -874,32 +883,61 @@ dtt_status_t dtt_topic_broadcast(dtt_topic_t *topic, const uint8_t *data, size_t
 // A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
 // DTT_EVENT_LAGGED.
 //
+// With a log, the topic's first subscriber resumes. It gets what the last run has left unhandled and what was published meanwhile,
+// flagged by dtt_event_is_replayed, and it reads from the log when it falls behind. An event counts as handled when its callback
+// returns, or when any thread asks the queue for the next event. So a message may come again, but none is skipped.
+//
 // With the option `log.reader`, each subscriber is instead like one of dtt_topic_subscribe_after, and begins after the
-// cursor of the last dtt_topic_commit. That is how a program resumes after a restart.
+// cursor of the last dtt_topic_commit.
 //
 // Any thread. Returns DTT_OK, or:
 // - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
-dtt_status_t dtt_topic_subscribe(dtt_topic_t *topic, dtt_events_t **out, dtt_error_t **error);
+dtt_status_t dtt_topic_subscribe(dtt_topic_t *topic,
+                                 dtt_events_t **out,
+                                 dtt_error_t **error);
 
 // Closes the topic with all its handles, and tells the neighbors. Calls that wait return DTT_CLOSED. Events in its
 // queues can still be received.
 //
-// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
-// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
-// The call also waits until the topic's log is closed, however long the disk takes.
-// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
-// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
+// Without a log, the call first waits until another member has acknowledged the newest message and write. That wait ends 30 s after
+// their call, or later while bytes move. A paused or suspended node is active meanwhile. If the program has set the node's option
+// close_timeout, the wait stays within that timeout. `delivery.confirm_on_close=false` turns the wait and its error off.
+//
+// The call then waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
+// option close_timeout). The call also waits until the topic's log is closed, however long the disk takes. Inside a callback it does
+// not wait for callbacks. Closing twice is fine.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_TIMEOUT: no member has acknowledged the newest message or write, which may be lost. Only one call reports that. Or the
+//   neighbors or the callbacks have taken too long, and no further callback begins. The message says which.
+// - DTT_SYSTEM: the disk has refused the rest of the log. The topic is closed all the same.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 dtt_status_t dtt_topic_close(dtt_topic_t *topic,
                              dtt_error_t **error);
 
 // dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
-// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
+// answer the open requests meanwhile. If the dtt_call_t is freed, the wait for an acknowledgment ends, and the rest of closing goes on.
+// On other threads, it waits like dtt_topic_close.
 dtt_status_t dtt_topic_close_async(dtt_topic_t *topic,
                                    dtt_error_t **error);
 
-// Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
+// Ends the wait of dtt_topic_close for an acknowledgment, as when the user has pressed Ctrl-C. If closing has not begun, it will not wait.
+// Closing still reports a message that may be lost. Any thread, but not in a signal handler. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_end_close_wait(const dtt_topic_t *topic,
+                                      dtt_error_t **error);
+
+// Frees a topic's handle, and never waits. When its last handle and event queue are freed, the topic closes in the background. NULL is
 // fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
 void dtt_topic_free(dtt_topic_t *topic);
+
+// dtt_topic_free for a destructor, such as that of dtt.hpp, which cannot return the error of dtt_topic_close.
+//
+// If nothing else keeps the topic open, and its newest message or write has no acknowledgment, the call closes the topic and waits like
+// dtt_topic_close. If `is_unwinding` says that an exception is on its way, closing does not wait for the acknowledgment. A message
+// that may be lost is a warning in the log, or on standard error if no log callback takes warnings. Inside a callback or its
+// destructor, the topic closes in the background.
+void dtt_topic_destroy(dtt_topic_t *topic,
+                       bool is_unwinding);
 
 // Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and 4,057 on
 // a topic of protocol version 1. Otherwise like dtt_topic_broadcast.
@@ -1004,6 +1042,18 @@ dtt_status_t dtt_events_set_callback(dtt_events_t *events,
                                      void *userdata,
                                      dtt_destructor_t destructor,
                                      dtt_error_t **error);
+
+// Says, inside a dtt_event_callback_t, that the callback could not handle its event. It stands for an exception in other languages.
+//
+// The library logs the reason as a warning, or writes it to standard error if no log callback takes warnings. If the queue is one of
+// `log.reader`, its calls end when this one returns, so that no later commit covers the event. Otherwise the event counts as handled,
+// and the next one follows. DTT_OK, DTT_NULL, DTT_INVALID_ARGUMENT (this thread is in no such callback).
+dtt_status_t dtt_events_fail_callback(const char *reason,
+                                      dtt_error_t **error);
+
+// Whether the queue began after the last commit of the option `log.reader`. A loop that has failed on such a queue must subscribe again,
+// or its next commit would cover the event. False if the argument is not a queue. Any thread.
+bool dtt_events_is_named_reader(const dtt_events_t *events);
 
 // Closes the queue: it takes no further event, and calls that wait for one return DTT_CLOSED. The events in it can
 // still be received, or the callback still gets them. Closing twice is fine.
@@ -1382,14 +1432,19 @@ dtt_status_t dtt_topic_stored_before(dtt_topic_t *topic,
 // all earlier messages, so a fast reader can commit once for many.
 //
 // A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. So do not commit an event that
-// has the cursor 0, such as a message to the neighbors. While the node is suspended, the call waits.
+// has the cursor 0, such as a message to the neighbors.
+//
+// Commits are saved in the order of their calls. While the node is suspended, the call waits until the node resumes, or until the
+// reader's queue, the topic or the node closes.
 //
 // Any thread, also inside a callback. Returns DTT_OK, or:
 // - DTT_INVALID_ARGUMENT: the topic has no `log.reader`, or the cursor is not one of this log.
 // - DTT_SYSTEM: the log cannot be written, as on a full disk.
-// - DTT_CLOSED: the topic is closed.
+// - DTT_CLOSED: the topic is closed, or closing has ended the wait on a suspended node.
 // - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
-dtt_status_t dtt_topic_commit(dtt_topic_t *topic, uint64_t cursor, dtt_error_t **error);
+dtt_status_t dtt_topic_commit(dtt_topic_t *topic,
+                              uint64_t cursor,
+                              dtt_error_t **error);
 
 // Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,
 // DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.

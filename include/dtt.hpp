@@ -23,6 +23,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <chrono>
+#include <exception>
 #include <functional>
 #include <map>
 #include <memory>
@@ -174,6 +175,16 @@ struct waiting_freer {
 };
 template <class T, auto Free>
 using waiting_handle = std::unique_ptr<T, waiting_freer<Free>>;
+
+// Frees a topic. If the topic ends with that, this waits until a member has acknowledged its newest message and write.
+struct topic_freer {
+    // A topic may live wholly inside another destructor. Only an exception that began after the topic ends its wait.
+    int exceptions = std::uncaught_exceptions();
+    void operator()(dtt_topic_t *topic) const noexcept {
+        const waits_at_return waiting;
+        dtt_topic_destroy(topic, std::uncaught_exceptions() > exceptions);
+    }
+};
 
 // Frees a queue. If it has a callback, this first waits for its end, so the objects that the function refers to may be
 // destroyed right after. Inside a callback it does not wait, like dtt_events_close.
@@ -1112,13 +1123,21 @@ public:
     }
 #endif
     // Calls the function for each event, one at a time, on a thread of the library. The function is destroyed after the
-    // last call. If it throws, the program ends (std::terminate).
+    // last call. An exception is logged. With `log.reader`, it also ends the calls: see dtt_events_fail_callback.
     template <class F>
     void on_event(F function) {
         auto owned = std::make_unique<F>(std::move(function));
         detail::call(
             dtt_events_set_callback, handle_.get(),
-            +[](void *userdata, const dtt_event_t *event) noexcept { (*static_cast<F *>(userdata))(event_view(event)); },
+            +[](void *userdata, const dtt_event_t *event) noexcept {
+                try {
+                    (*static_cast<F *>(userdata))(event_view(event));
+                } catch (const std::exception &failed) {
+                    dtt_events_fail_callback(failed.what(), nullptr);
+                } catch (...) {
+                    dtt_events_fail_callback("it has thrown something that is no std::exception", nullptr);
+                }
+            },
             static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); });
         owned.release();
         handle_.get_deleter().is_calling = true;
@@ -1198,6 +1217,9 @@ private:
 // It ends with the last of its topic objects, open queues and open watches. That object's destructor, or an assignment to it, waits up
 // to 10 s until the topic's handlers and its rotation have returned and are destroyed. Inside a callback it does not wait.
 // If the last object is a queue or a watch, its close() waits in the same way.
+//
+// If the last object is a topic without a log, its destructor also waits like close() for an acknowledgment of the newest message and
+// write, unless an exception is on its way. It logs a warning where close() would throw: see dtt_topic_destroy.
 class topic {
 public:
     explicit topic(dtt_topic_t *owned) noexcept : handle_(owned) {}
@@ -1207,7 +1229,7 @@ public:
     // It returns at once. Read the events with events::next or events::on_event. When the topic closes, the queue ends
     // after the events in it.
     //
-    // To resume after a restart, use topic::subscribe_after. See dtt_topic_subscribe for the details.
+    // With a log, the topic's first subscriber resumes where the last run has stopped. See dtt_topic_subscribe for the details.
     events subscribe() const { return events(detail::make<dtt_events_t>(dtt_topic_subscribe, handle_.get())); }
 
     // Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
@@ -1585,7 +1607,18 @@ public:
         detail::call(dtt_topic_id, handle_.get(), out.data());
         return out;
     }
+
+    // Closes the topic with all its objects, and tells the neighbors.
+    //
+    // Without a log, it first waits until another member has acknowledged the newest message and write. That wait ends 30 s after
+    // their call, or later while bytes move. See dtt_topic_close for the details.
+    //
+    // Throws dtt::error with:
+    // - DTT_TIMEOUT: no member has acknowledged the newest message or write, or the neighbors or the callbacks have taken too long.
+    // - DTT_SYSTEM: the disk has refused the rest of the log.
     void close() { detail::call(dtt_topic_close, handle_.get()); }
+    // Ends or prevents the wait for that acknowledgment, from any thread: see dtt_topic_end_close_wait.
+    void end_close_wait() const { detail::call(dtt_topic_end_close_wait, handle_.get()); }
     // close() for pending_call::attempt.
     void close_async() { detail::call(dtt_topic_close_async, handle_.get()); }
     dtt_topic_t *get() const noexcept { return handle_.get(); }
@@ -1603,7 +1636,7 @@ private:
         while (const dtt_value_t *one = dtt_values_get(all.get(), found.size())) found.emplace(dtt_value_key(one), value(one));
         return found;
     }
-    detail::waiting_handle<dtt_topic_t, dtt_topic_free> handle_;
+    std::unique_ptr<dtt_topic_t, detail::topic_freer> handle_;
 };
 
 // How a node reaches a peer.
@@ -1713,7 +1746,10 @@ public:
     bool is_paused() const noexcept { return dtt_node_is_paused(handle_.get()); }
     bool is_suspended() const noexcept { return dtt_node_is_suspended(handle_.get()); }
     bool is_closed() const noexcept { return dtt_node_is_closed(handle_.get()); }
+    // Closes the node, and each topic as topic::close does: see dtt_node_close.
     void close() { detail::call(dtt_node_close, handle_.get()); }
+    // topic::end_close_wait for each topic.
+    void end_close_wait() const { detail::call(dtt_node_end_close_wait, handle_.get()); }
     // close() for pending_call::attempt.
     void close_async() { detail::call(dtt_node_close_async, handle_.get()); }
     dtt_node_t *get() const noexcept { return handle_.get(); }

@@ -62,10 +62,14 @@ pub(crate) trait Callback {
     }
 }
 
+pub(crate) fn may_wait() -> bool {
+    !INSIDE.get() && !exit::has_begun()
+}
+
 /// Waits until callbacks are released, and stops those that are not at the deadline. Inside the application's code it does not wait,
 /// since that code could wait for itself. Nor does it wait once the process exits, which releases no callback.
 pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result {
-    if INSIDE.get() || exit::has_begun() {
+    if !may_wait() {
         return Ok(());
     }
 

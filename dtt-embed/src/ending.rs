@@ -16,7 +16,7 @@ use std::{
 use dtt_core::sync::Unpoisoned;
 
 use crate::{
-    answering::{Callback, wait_for},
+    answering::{self, Callback, wait_for},
     dispatch,
     error::Result,
     signals::Mask,
@@ -65,6 +65,11 @@ pub fn run_destructor(destructor: impl FnOnce()) {
     let was_in_destructor = IN_DESTRUCTOR.replace(true);
     destructor();
     IN_DESTRUCTOR.set(was_in_destructor);
+}
+
+/// Whether freeing a handle may hold up this thread. It may not inside a callback or its destructor, or once the process exits.
+pub fn may_wait() -> bool {
+    !IN_DESTRUCTOR.get() && answering::may_wait()
 }
 
 /// Waits until the callbacks that this thread has ended since a mark are released. It stops them first, so that it waits only for

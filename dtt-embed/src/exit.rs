@@ -17,7 +17,7 @@ use std::{
 
 use dtt_core::sync::Unpoisoned;
 
-use crate::fork;
+use crate::{fork, log};
 
 /// How long a thread stays parked after the nodes have closed.
 const PARKING_LIMIT: Duration = Duration::from_secs(2);
@@ -56,7 +56,11 @@ pub extern "C" fn close_nodes() {
     IS_EXITING_THREAD.set(true);
     HAS_BEGUN.store(true, Ordering::SeqCst);
     // A panic must not cross into the C library, and the process ends either way.
-    let _ = std::panic::catch_unwind(dtt_core::close_all_nodes);
+    let errors = std::panic::catch_unwind(dtt_core::close_all_nodes).unwrap_or_default();
+    // The program's log function may no longer be called.
+    for error in errors {
+        log::write_to_stderr(error);
+    }
     advance(Stage::Closed(Instant::now()));
 }
 

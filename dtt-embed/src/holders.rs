@@ -137,7 +137,7 @@ impl TopicUse {
         self.0.lock().unpoisoned().take();
     }
 
-    /// Like [`Self::end`]. If this was the topic's last use, it stops the handlers, and returns those that still run.
+    /// Like [`Self::end`]. If this was the topic's last use, it stops the handlers, and returns those that still run, which may be none.
     pub fn end_handlers(&self) -> Option<RunningHandlers> {
         let callbacks = self.0.lock().unpoisoned().take()?;
         let callbacks = Arc::into_inner(callbacks)?;
@@ -152,7 +152,7 @@ impl TopicUse {
                 running.push(handler.clone());
             }
         }
-        (!running.is_empty()).then(|| RunningHandlers(running))
+        Some(RunningHandlers(running))
     }
 }
 
@@ -195,6 +195,11 @@ impl fmt::Debug for RunningHandlers {
 }
 
 impl RunningHandlers {
+    /// Whether no handler runs.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Waits without a limit until the handlers are released.
     pub fn wait(&self) {
         for handler in &self.0 {

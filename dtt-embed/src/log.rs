@@ -3,6 +3,7 @@
 use std::{
     cell::Cell,
     fmt::{self, Write},
+    io,
     sync::{
         Arc, OnceLock, RwLock,
         atomic::{AtomicUsize, Ordering},
@@ -56,6 +57,26 @@ pub fn set(sink: Option<(usize, Sink)>) {
     };
     tracing::callsite::rebuild_interest_cache();
     drop(before);
+}
+
+/// Whether a warning reaches the program.
+pub fn takes_warnings() -> bool {
+    WANTED.load(Ordering::Relaxed) >= number(Level::WARN)
+}
+
+/// Logs the failure of a callback, or writes it to standard error if no sink takes warnings.
+pub fn warn_of_callback(problem: impl fmt::Display) {
+    if takes_warnings() {
+        tracing::warn!(target: "dtt::callback", "{problem}");
+    } else {
+        write_to_stderr(problem);
+    }
+}
+
+/// The last resort for a loss that no call can return and no log takes.
+pub fn write_to_stderr(problem: impl fmt::Display) {
+    // `eprintln` would panic if the program has closed its standard error.
+    let _ = io::Write::write_all(&mut io::stderr(), format!("dtt: {problem}\n").as_bytes());
 }
 
 /// Hands the process's log to the sink. A line ends with the engine's spans around it, as in `peer=ID topic=ID node=ID`.

@@ -62,6 +62,8 @@ int main(int argc, char **argv) {
 
     check(dtt_config_new(&config, &error), &error);
     check(dtt_config_set(config, "delivery.history", "20", &error), &error);
+    /* A chat may end while nobody is there to acknowledge its last line. */
+    check(dtt_config_set(config, "delivery.confirm_on_close", "false", &error), &error);
     if (testnet != NULL && *testnet != 0) check(dtt_config_use_testnet(config, testnet, &error), &error);
     if (options != NULL) check(dtt_config_set_all(config, options, &error), &error);
     check(dtt_node_spawn(config, &node, &error), &error);

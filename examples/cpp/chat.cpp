@@ -36,6 +36,8 @@ static void print(dtt::event_view event) {
 static void chat(const std::string &name, const std::string &secret) {
     dtt::config config;
     config.delivery_history(20);
+    // A chat may end while nobody is there to acknowledge its last line.
+    config.delivery_confirm_on_close(false);
     if (const char *testnet = std::getenv("DTT_BOOTSTRAP"); testnet != nullptr && *testnet != 0) config.use_testnet(testnet);
     if (const char *options = std::getenv("DTT_CONFIG")) config.set_all(options);
     dtt::node node(config);

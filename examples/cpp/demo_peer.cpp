@@ -26,7 +26,8 @@ private:
 
 static void take_part(const std::string &name, const std::string &topic_name, const std::string &bootstrap,
                       const std::string &secret) {
-    dtt::node node(dtt::config().use_testnet(bootstrap));
+    // The last peer to end has nobody to acknowledge its greeting.
+    dtt::node node(dtt::config().use_testnet(bootstrap).delivery_confirm_on_close(false));
     dtt::topic topic = node.join(topic_name, secret);
     news told;
     int round = 0;

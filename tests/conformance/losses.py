@@ -112,14 +112,17 @@ async def close_stops_waiting_when_the_topic_is_joined_again(world: World) -> No
 
 @scenario
 async def close_wakes_a_suspended_node_to_deliver(world: World) -> None:
-    do, reader = world.driver.do, await world.alone()
-    queue = await world.queue(reader)
-    for turn, content in enumerate(numbered(0, 2)):
-        phone = await world.meet(reader, await world.node(base=(PATIENT,)))
+    do = world.driver.do
+    for turn in range(2):
+        keepers_node = await world.node(f"log.path={world.folder / str(turn)}")
+        phone = await world.join(await world.node(base=(PATIENT,)), await do("create"))
+        ticket = await do("ticket", phone.name)
+        await do("broadcast", phone.name, b"last words")
         await do("mode", phone.node.name, "suspend")
-        await do("broadcast", phone.name, content)
+
+        keeper = await world.join(keepers_node, ticket)
         await do(*_closing(phone, turn))
-        assert contents(await world.driver.items("read", queue, 1)) == [content]
+        assert contents(await world.driver.items("read", await world.queue(keeper, 0), 1)) == [b"last words"]
 
 
 async def _next_run(world: World, writer: Topic, log: str, *options: str) -> Topic:
@@ -171,7 +174,8 @@ async def resuming_gives_the_first_subscriber_what_others_published_during_the_d
     await do("broadcast", writer.name, b"downtime")
     reader = await _next_run(world, writer, "log")
     first = await world.queue(reader)
-    assert [(contents([it]), it[REPLAYED]) for it in await items("read", first, 1)] == [([b"downtime"], "true")]
+    got = await items("read", first, 1)
+    assert contents(got) == [b"downtime"] and got[0][REPLAYED] == "true", got
 
     later = await world.queue(reader)
     await do("broadcast", writer.name, b"live")
@@ -258,8 +262,8 @@ async def a_gap_is_reported_before_the_messages_behind_it_in_each_run(world: Wor
 
 @scenario
 async def a_gap_is_reported_first_while_the_log_trims(world: World) -> None:
-    do, large = world.driver.do, [bytes(MAX_PAYLOAD)] * CAPACITY
-    topic = await world.alone(f"log.path={world.folder / 'log'}", "log.size=1MiB", "log.reader=printer")
+    do, large = world.driver.do, [bytes(MAX_PAYLOAD // 4)] * 16
+    topic = await world.alone(f"log.path={world.folder / 'log'}", "log.size=64KiB", "log.reader=printer")
     await do("broadcast", topic.name, *large, *large)
     for _ in range(TIMES):
         publishing = world.driver.begin("broadcast", topic.name, *large)

@@ -16,6 +16,7 @@ use super::timers;
 use crate::{
     base::{
         closing::{Closing, Stages},
+        error::Error,
         sync::Unpoisoned,
         task::Spawner,
         time::{Instant, sleep},
@@ -253,12 +254,10 @@ pub fn end_all_close_waits() {
 }
 
 /// Not for programs: closes every node of a process that exits, as [`crate::Node::close`] does. It also waits for the nodes that are
-/// closing already. Blocks.
-pub fn close_all_nodes() {
+/// closing already. Returns the errors of closing that nobody has got yet. Blocks.
+pub fn close_all_nodes() -> Vec<Error> {
     let closing: Vec<Closing> = nodes().iter().map(NodeCloser::begin).collect();
-    for node in closing {
-        node.block(timers::EXIT_LOG_TIMEOUT);
-    }
+    closing.into_iter().filter_map(|node| node.block(timers::EXIT_LOG_TIMEOUT).result().err()).collect()
 }
 
 /// Waits for a port that a closing node of this process still holds, so that a program can restart its node.

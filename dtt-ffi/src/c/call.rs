@@ -145,13 +145,35 @@ pub(super) fn wait<F: Future + Send + Unpin + 'static>(
     done(call::wait(arguments, || Ok(make()))?)
 }
 
-/// Runs a function that blocks. If this thread has entered a call, it runs on another thread, and goes on after that call is freed.
-pub(super) fn unblock(arguments: impl Hash, work: impl FnOnce() -> Outcome + Send + 'static) -> Outcome {
+/// Runs a function that blocks. If this thread has entered a call, the function runs on another thread. If that call is freed, the
+/// function goes on, and `hurry` is called. `hurry` is also called after the function's end.
+pub(super) fn unblock(
+    arguments: impl Hash,
+    work: impl FnOnce() -> Outcome + Send + 'static,
+    hurry: impl Fn() + Send + 'static,
+) -> Outcome {
     if !call::is_entered() {
         return work();
     }
-    let joined = done(call::wait(arguments, || Ok(runtime::handle()?.spawn_blocking(work)))?)?;
+
+    let begin = || {
+        let working = runtime::handle()?.spawn_blocking(work);
+        let hurry = CallOnDrop(hurry);
+        Ok(Box::pin(async move {
+            let _hurry = hurry;
+            working.await
+        }))
+    };
+    let joined = done(call::wait(arguments, begin)?)?;
     runtime::result(joined)?
+}
+
+struct CallOnDrop<F: Fn()>(F);
+
+impl<F: Fn()> Drop for CallOnDrop<F> {
+    fn drop(&mut self) {
+        (self.0)();
+    }
 }
 
 pub(super) fn done<T>(found: Poll<T>) -> Outcome<T> {

@@ -3,7 +3,7 @@
 #[cfg(not(windows))]
 use std::ffi::c_int;
 use std::{
-    ffi::c_void,
+    ffi::{c_char, c_void},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -12,8 +12,8 @@ use dtt_core::Topic;
 use dtt_embed::{Listeners, Next, Queue, ReadLog, closing, exit, holders::TopicUse};
 
 use super::{
-    callback::{Callback, dtt_event_callback_t},
-    entry::{Fault, Outcome, entry, release},
+    callback::{self, Callback, dtt_event_callback_t},
+    entry::{Fault, Outcome, answer, entry, release},
     error::dtt_error_t,
     event::dtt_event_t,
     handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
@@ -167,6 +167,30 @@ pub unsafe extern "C" fn dtt_events_set_callback(
         let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
         Ok(events.0.listen(Callback::new(function, Userdata::new(userdata, destructor)))?)
     })
+}
+
+/// Says, inside a dtt_event_callback_t, that the callback could not handle its event. It stands for an exception in other languages.
+///
+/// The library logs the reason as a warning, or writes it to standard error if no log callback takes warnings. If the queue is one of
+/// `log.reader`, its calls end when this one returns, so that no later commit covers the event. Otherwise the event counts as handled,
+/// and the next one follows. DTT_OK, DTT_NULL, DTT_INVALID_ARGUMENT (this thread is in no such callback).
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_events_fail_callback(reason: *const c_char, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || {
+        // The failure counts even if the text of an exception has another encoding.
+        let reason = handle::c_text(reason, "reason")?.to_string_lossy();
+        if !callback::fail(&reason) {
+            return Err(Fault::new(DTT_INVALID_ARGUMENT, "this thread is not inside the callback of an event queue"));
+        }
+        Ok(())
+    })
+}
+
+/// Whether the queue began after the last commit of the option `log.reader`. A loop that has failed on such a queue must subscribe again,
+/// or its next commit would cover the event. False if the argument is not a queue. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_events_is_named_reader(events: *const dtt_events_t) -> bool {
+    answer(false, || Ok(handle::borrow(events, "events")?.0.is_named_reader()))
 }
 
 /// Closes the queue: it takes no further event, and calls that wait for one return DTT_CLOSED. The events in it can

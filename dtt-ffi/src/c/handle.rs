@@ -182,11 +182,16 @@ fn check_slice<T>(pointer: *const T, count: usize, argument: &str) -> Outcome {
 
 /// A text of the caller.
 pub(super) fn text<'a>(pointer: *const c_char, argument: &str) -> Outcome<&'a str> {
+    utf8(c_text(pointer, argument)?.to_bytes(), argument)
+}
+
+/// A text of the caller, in any encoding.
+pub(super) fn c_text<'a>(pointer: *const c_char, argument: &str) -> Outcome<&'a CStr> {
     if pointer.is_null() {
         return Err(null(argument));
     }
     // SAFETY: not NULL; the caller promises that a zero ends it.
-    utf8(unsafe { CStr::from_ptr(pointer) }.to_bytes(), argument)
+    Ok(unsafe { CStr::from_ptr(pointer) })
 }
 
 /// Bytes of the caller that have to be text.

@@ -191,7 +191,7 @@ impl dtt_node_t {
         // Peers that were not told in time notice it by their own time-outs.
         let closed = self.node.begin_close().wait_blocking();
         let quiet = self.listeners.wait_for_all(Instant::now() + closed.time_left);
-        closed.log?;
+        closed.result()?;
         Ok(quiet?)
     }
 
@@ -319,11 +319,17 @@ pub unsafe extern "C" fn dtt_node_sync_report(
 /// Closes the node and all its topics, and tells the peers. Calls that wait for an event or for a neighbor return
 /// DTT_CLOSED, and so do further calls. Events in the queues can still be received. Closing frees the node's ports.
 ///
-/// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
-/// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
-/// one begins. The call also waits until the logs are closed, however long the disk takes.
-/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
-/// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
+/// Each topic without a log first waits until another member has acknowledged its newest message and write: see dtt_topic_close.
+///
+/// The call then returns when the connected peers could take notice and all callbacks and destructors have returned, but
+/// after 2 s at the latest (the option close_timeout). The call also waits until the logs are closed, however long the disk takes.
+/// Inside a callback it does not wait for callbacks. Closing twice is fine.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_TIMEOUT: no member has acknowledged a newest message or write, which may be lost. Or callbacks have taken too long, and no
+///   further one begins. The message says which. The node is closed all the same.
+/// - DTT_SYSTEM: the disk has refused the rest of a log. The node is closed all the same.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || handle::borrow(node, "node")?.close())
@@ -334,7 +340,20 @@ pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut 
 pub unsafe extern "C" fn dtt_node_close_async(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
         let node = handle::borrow(node, "node")?.clone();
-        call::unblock(node.node.id(), move || node.close())
+        let waiting = node.node.clone();
+        call::unblock(node.node.id(), move || node.close(), move || waiting.end_close_wait())
+    })
+}
+
+/// dtt_topic_end_close_wait for each topic that the node has now. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_end_close_wait(
+    node: *const dtt_node_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        handle::borrow(node, "node")?.node.end_close_wait();
+        Ok(())
     })
 }
 

@@ -195,12 +195,15 @@ fn read_log(
 /// all earlier messages, so a fast reader can commit once for many.
 ///
 /// A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. So do not commit an event that
-/// has the cursor 0, such as a message to the neighbors. While the node is suspended, the call waits.
+/// has the cursor 0, such as a message to the neighbors.
+///
+/// Commits are saved in the order of their calls. While the node is suspended, the call waits until the node resumes, or until the
+/// reader's queue, the topic or the node closes.
 ///
 /// Any thread, also inside a callback. Returns DTT_OK, or:
 /// - DTT_INVALID_ARGUMENT: the topic has no `log.reader`, or the cursor is not one of this log.
 /// - DTT_SYSTEM: the log cannot be written, as on a full disk.
-/// - DTT_CLOSED: the topic is closed.
+/// - DTT_CLOSED: the topic is closed, or closing has ended the wait on a suspended node.
 /// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_commit(
@@ -210,7 +213,7 @@ pub unsafe extern "C" fn dtt_topic_commit(
 ) -> dtt_status_t {
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?;
-        Ok(topic.run(cursor, move |topic| async move { topic.commit(cursor).await })??)
+        topic.run_in_order(cursor, |topic| topic.commit(cursor))
     })
 }
 

@@ -13,8 +13,9 @@ use dtt_core::{EndpointAddr, EndpointId, Protocol, Topic, parse};
 use dtt_embed::{
     Listeners,
     call::{spawn, try_now, use_topic_while_pending},
-    exit,
+    ending, exit,
     holders::TopicUse,
+    log,
 };
 
 use super::{
@@ -69,7 +70,7 @@ impl dtt_topic_t {
         call::run((self.topic.instance(), arguments), || run(topic)).inspect_err(|fault| self.note_pending(fault))
     }
 
-    /// Like [`Self::run`], for a call that takes its place among the topic's writes.
+    /// Like [`Self::run`], for a call that takes its place among the topic's writes or commits.
     pub(super) fn run_in_order<F: Future<Output = dtt_core::Result<()>> + Send + 'static>(
         &self,
         arguments: impl Hash,
@@ -105,7 +106,7 @@ impl dtt_topic_t {
         let closed = self.topic.begin_close().wait_blocking();
         // No further callback may begin, even if closing failed.
         let quiet = self.listeners.wait_for_topic(&self.topic, Instant::now() + closed.time_left);
-        closed.log?;
+        closed.result()?;
         if !closed.are_peers_told {
             let limit = self.topic.close_timeout().as_millis();
             let problem = format!("the topic has not closed within {limit} ms; it goes on in the background");
@@ -154,7 +155,7 @@ pub unsafe extern "C" fn dtt_topic_wait_joined(
 /// `delivery.recent` (3 s).
 ///
 /// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and after
-/// dtt_topic_flush a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+/// dtt_topic_flush a loss of power. Without a log, dtt_topic_close waits until another member has the newest message.
 ///
 /// Any thread. Returns DTT_OK, or:
 /// - DTT_TOO_LARGE: the content exceeds dtt_topic_max_message_size.
@@ -189,8 +190,12 @@ pub unsafe extern "C" fn dtt_topic_broadcast(
 /// A subscriber that falls behind by more than `event_capacity` events loses the oldest ones, and gets
 /// DTT_EVENT_LAGGED.
 ///
+/// With a log, the topic's first subscriber resumes. It gets what the last run has left unhandled and what was published meanwhile,
+/// flagged by dtt_event_is_replayed, and it reads from the log when it falls behind. An event counts as handled when its callback
+/// returns, or when any thread asks the queue for the next event. So a message may come again, but none is skipped.
+///
 /// With the option `log.reader`, each subscriber is instead like one of dtt_topic_subscribe_after, and begins after the
-/// cursor of the last dtt_topic_commit. That is how a program resumes after a restart.
+/// cursor of the last dtt_topic_commit.
 ///
 /// Any thread. Returns DTT_OK, or:
 /// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
@@ -210,34 +215,92 @@ pub unsafe extern "C" fn dtt_topic_subscribe(
 /// Closes the topic with all its handles, and tells the neighbors. Calls that wait return DTT_CLOSED. Events in its
 /// queues can still be received.
 ///
-/// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
-/// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
-/// The call also waits until the topic's log is closed, however long the disk takes.
-/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
-/// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
+/// Without a log, the call first waits until another member has acknowledged the newest message and write. That wait ends 30 s after
+/// their call, or later while bytes move. A paused or suspended node is active meanwhile. If the program has set the node's option
+/// close_timeout, the wait stays within that timeout. `delivery.confirm_on_close=false` turns the wait and its error off.
+///
+/// The call then waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
+/// option close_timeout). The call also waits until the topic's log is closed, however long the disk takes. Inside a callback it does
+/// not wait for callbacks. Closing twice is fine.
+///
+/// Any thread. Returns DTT_OK, or:
+/// - DTT_TIMEOUT: no member has acknowledged the newest message or write, which may be lost. Only one call reports that. Or the
+///   neighbors or the callbacks have taken too long, and no further callback begins. The message says which.
+/// - DTT_SYSTEM: the disk has refused the rest of the log. The topic is closed all the same.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_close(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || handle::borrow(topic, "topic")?.close())
 }
 
 /// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
-/// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
+/// answer the open requests meanwhile. If the dtt_call_t is freed, the wait for an acknowledgment ends, and the rest of closing goes on.
+/// On other threads, it waits like dtt_topic_close.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_close_async(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?.for_background();
-        call::unblock(topic.topic.instance(), move || topic.close())
+        let waiting = topic.topic.clone();
+        call::unblock(topic.topic.instance(), move || topic.close(), move || waiting.end_close_wait())
     })
 }
 
-/// Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
+/// Ends the wait of dtt_topic_close for an acknowledgment, as when the user has pressed Ctrl-C. If closing has not begun, it will not wait.
+/// Closing still reports a message that may be lost. Any thread, but not in a signal handler. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_end_close_wait(
+    topic: *const dtt_topic_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        handle::borrow(topic, "topic")?.topic.end_close_wait();
+        Ok(())
+    })
+}
+
+/// Frees a topic's handle, and never waits. When its last handle and event queue are freed, the topic closes in the background. NULL is
 /// fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_free(topic: *mut dtt_topic_t) {
+    free(topic, |_| {});
+}
+
+/// dtt_topic_free for a destructor, such as that of dtt.hpp, which cannot return the error of dtt_topic_close.
+///
+/// If nothing else keeps the topic open, and its newest message or write has no acknowledgment, the call closes the topic and waits like
+/// dtt_topic_close. If `is_unwinding` says that an exception is on its way, closing does not wait for the acknowledgment. A message
+/// that may be lost is a warning in the log, or on standard error if no log callback takes warnings. Inside a callback or its
+/// destructor, the topic closes in the background.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_destroy(topic: *mut dtt_topic_t, is_unwinding: bool) {
+    free(topic, |last| {
+        if is_unwinding {
+            last.end_close_wait();
+        }
+        if !last.lacks_acknowledgment() || !ending::may_wait() {
+            return;
+        }
+
+        let closed = last.begin_close().wait_blocking();
+        // The engine has logged the error.
+        if let Err(error) = closed.delivery
+            && !log::takes_warnings()
+        {
+            log::write_to_stderr(error);
+        }
+    });
+}
+
+/// `on_last` runs if this handle was the last thing that the program had of the topic.
+fn free(topic: *mut dtt_topic_t, on_last: impl FnOnce(&Topic)) {
     let owned = OwnedHandle(topic);
     release(|| {
         let Ok(freed) = handle::borrow(topic, "topic") else { return };
         let Some(handlers) = freed.usage.end_handlers() else { return };
+        on_last(&freed.topic);
+        if handlers.is_empty() {
+            return;
+        }
 
         // A running handler may use this handle while a C++ destructor waits for it. Its calls then find a closed topic.
         freed.topic.begin_close();

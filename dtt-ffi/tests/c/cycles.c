@@ -61,6 +61,7 @@ static void cycle(const dtt_testnet_t *testnet, int n) {
     dtt_node_t *node = NULL;
     OK(dtt_testnet_config(testnet, &config, &error));
     be_patient(config);
+    close_without_confirming(config);
     OK(dtt_config_set(config, "close_timeout", "60s", &error));
     OK(dtt_node_spawn(config, &node, &error));
     dtt_config_free(config);

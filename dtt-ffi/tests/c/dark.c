@@ -48,7 +48,10 @@ static void lonely_nodes_close(void) {
     printf("close in the dark: spawn and join took %.3f s\n", now_s() - start);
     FAILS(DTT_TIMEOUT, "no DHT node answered", dtt_topic_wait_joined(topic, 3000, &error));
     say(topic, "nobody");
-    close_in_time(node, "a node that never reached anything");
+    OK(dtt_node_end_close_wait(node, &error));
+    start = now_s();
+    FAILS(DTT_TIMEOUT, "acknowledged", dtt_node_close(node, &error));
+    CHECK(now_s() - start < (has_deadlines() ? 2 : CLOSE_S));
     dtt_topic_free(topic);
     dtt_node_free(node);
     OK(dtt_node_spawn(NULL, &node, &error));

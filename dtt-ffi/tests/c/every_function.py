@@ -38,6 +38,7 @@ OPTIONAL = {
 ANSWERS = {
     "dtt_error_refusal": "strcmp({}, \"\") == 0",
     "dtt_error_message": "strcmp({}, \"\") == 0",
+    "dtt_events_is_named_reader": "!{}",
     "dtt_event_kind": "{} == DTT_EVENT_NONE",
     "dtt_event_data": "{} == NULL && size == 0",
     "dtt_event_peer": "{} == NULL",

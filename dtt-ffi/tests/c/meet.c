@@ -24,6 +24,7 @@ static void talk(const char *bootstrap, const char *says, const char *hears, pid
     OK(dtt_config_new(&config, &error));
     OK(dtt_config_use_testnet(config, bootstrap, &error));
     be_patient(config);
+    close_without_confirming(config);
     OK(dtt_node_spawn(config, &node, &error));
     dtt_config_free(config);
     dtt_topic_t *topic = join(node, "meet");

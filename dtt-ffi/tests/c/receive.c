@@ -247,6 +247,7 @@ static void known_peers(void) {
     dtt_config_t *config = NULL;
     OK(dtt_testnet_config(testnet, &config, &error));
     be_patient(config);
+    close_without_confirming(config);
     OK(dtt_config_set_all(config, "bootstrap.publish_record_on_startup=false,publisher.enabled=false", &error));
     uint8_t key[DTT_KEY_LEN], id[DTT_ID_LEN], same[DTT_ID_LEN];
     OK(dtt_secret_key_generate(key, &error));

@@ -101,6 +101,14 @@ static int changed(void) {
     return 1;
 }
 
+static int destroyed_unacknowledged(void) {
+    dtt_topic_t *alone = NULL;
+    if (dtt_node_join(node, bytes("alone"), 5, bytes("secret"), 6, NULL, &alone, &error) != DTT_OK) return 0;
+    if (dtt_topic_broadcast(alone, bytes("unheard"), 7, &error) != DTT_OK) return 0;
+    dtt_topic_destroy(alone, true);
+    return 1;
+}
+
 /* Every function, in an order in which each can do its work. A call is true if it did. */
 #define EACH(CALL)                                                                                                     \
     CALL(dtt_abi_version, dtt_abi_version() == DTT_ABI_VERSION)                                                                \
@@ -325,9 +333,14 @@ static int changed(void) {
     CALL(dtt_node_join_id, dtt_node_join_id(node, id, sizeof id, bytes("s"), 1, options, &by_id, &error) == DTT_TIMEOUT) \
     CALL(dtt_join_options_free, (dtt_join_options_free(options), 1))                                                   \
     CALL(dtt_events_set_callback, subscribed() && !dtt_events_set_callback(called, on_event, NULL, NULL, &error))      \
+    CALL(dtt_events_fail_callback, dtt_events_fail_callback("none runs", &error) == DTT_INVALID_ARGUMENT)              \
+    CALL(dtt_events_is_named_reader, !dtt_events_is_named_reader(events))                                              \
     CALL(dtt_events_close, closed(dtt_events_close(called, &error)))                                                   \
     CALL(dtt_events_free, (dtt_events_free(called), dtt_events_free(events), 1))                                       \
     CALL(dtt_topic_delete_log, !dtt_topic_delete_log(by_name, &error))                                                 \
+    CALL(dtt_topic_destroy, destroyed_unacknowledged())                                                                \
+    CALL(dtt_topic_end_close_wait, !dtt_topic_end_close_wait(topic, &error))                                           \
+    CALL(dtt_node_end_close_wait, !dtt_node_end_close_wait(node, &error))                                              \
     CALL(dtt_topic_close, closed(dtt_topic_close(topic, &error)))                                                      \
     CALL(dtt_topic_close_async, closed(dtt_topic_close_async(topic, &error)))                                           \
     CALL(dtt_topic_free, (dtt_topic_free(topic), dtt_topic_free(by_name), 1))                                          \

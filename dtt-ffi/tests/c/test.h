@@ -100,11 +100,17 @@ static inline void be_patient(dtt_config_t *config) {
     OK(dtt_config_set_all(config, limits, &error));
 }
 
+/* Most tests close their nodes in any order, and nobody may be left to acknowledge a last message. */
+static inline void close_without_confirming(dtt_config_t *config) {
+    OK(dtt_config_set(config, "delivery.confirm_on_close", "false", &error));
+}
+
 static inline dtt_node_t *spawn_with(const dtt_testnet_t *testnet, const char *options) {
     dtt_config_t *config = NULL;
     dtt_node_t *node = NULL;
     OK(dtt_testnet_config(testnet, &config, &error));
     be_patient(config);
+    close_without_confirming(config);
     OK(dtt_config_set_all(config, options, &error));
     OK(dtt_node_spawn(config, &node, &error));
     dtt_config_free(config);

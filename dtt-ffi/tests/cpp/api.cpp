@@ -42,9 +42,10 @@ static void closed(F close) {
     }
 }
 
-/* As be_patient in test.h. */
+/* As be_patient and close_without_confirming in test.h. */
 static dtt::config config_of(const dtt::testnet &testnet) {
     dtt::config config = testnet.config();
+    config.delivery_confirm_on_close(false);
     if (std::getenv("DTT_TEST_SLOW") != nullptr) config.dht_request_timeout(10s).dht_get_timeout(60s).dht_put_timeout(60s);
     return config;
 }
@@ -375,7 +376,7 @@ static void spans_and_huge_durations() {
     static_assert(dtt::duration(std::chrono::duration<std::uint64_t, std::milli>::max()) == dtt::forever);
     static_assert(dtt::duration(std::chrono::seconds::min()) < 0ms);
     static_assert(dtt::duration(2min) == 120000ms);
-    dtt::node node(dtt::config().use_testnet("127.0.0.1:1"));
+    dtt::node node(dtt::config().use_testnet("127.0.0.1:1").delivery_confirm_on_close(false));
     dtt::topic topic = node.join(dtt::ticket::create());
     auto watch = topic.watch("#");
     dtt::pending_call call;

@@ -41,7 +41,8 @@ public:
 
 struct members {
     dtt::testnet testnet{2};
-    dtt::node service{testnet.config().close_timeout(8s)}, client{testnet.config()};
+    // The service often ends its topics alone.
+    dtt::node service{testnet.config().close_timeout(8s).delivery_confirm_on_close(false)}, client{testnet.config()};
 
     std::unique_ptr<dtt::topic> join(const dtt::join_options &options = {}) const {
         return std::make_unique<dtt::topic>(service.join(dtt::ticket::create(), options));

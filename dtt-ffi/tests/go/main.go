@@ -27,8 +27,8 @@ func main() {
 		check(C.dtt_node_spawn(config, &nodes[i], &err), err)
 		check(C.dtt_node_join(nodes[i], name, 2, name, 2, nil, &topics[i], &err), err)
 	}
-	check(C.dtt_topic_wait_joined(topics[1], 400000, &err), err)
-	check(C.dtt_topic_broadcast(topics[1], name, 2, &err), err)
+	check(C.dtt_topic_wait_joined(topics[0], 400000, &err), err)
+	check(C.dtt_topic_broadcast(topics[0], name, 2, &err), err)
 	for i := range nodes {
 		C.dtt_node_close(nodes[i], nil)
 		C.dtt_topic_free(topics[i])

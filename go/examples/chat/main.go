@@ -28,7 +28,8 @@ func main() {
 }
 
 func chat(ctx context.Context, name, secret string) error {
-	options := []dtt.NodeOption{dtt.WithDeliveryHistory(20)}
+	// A chat may end while nobody is there to acknowledge its last line.
+	options := []dtt.NodeOption{dtt.WithDeliveryHistory(20), dtt.WithDeliveryConfirmOnClose(false)}
 	if bootstrap := os.Getenv("DTT_BOOTSTRAP"); bootstrap != "" {
 		options = append(options, dtt.WithTestnet(bootstrap))
 	}

@@ -24,7 +24,8 @@ func main() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	node, err := dtt.NewNode(ctx, dtt.WithTestnet(os.Args[3]))
+	// The last peer to end has nobody to acknowledge its greeting.
+	node, err := dtt.NewNode(ctx, dtt.WithTestnet(os.Args[3]), dtt.WithDeliveryConfirmOnClose(false))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -232,6 +232,48 @@ static dtt_status_t read_to_end(command_t *command, dtt_events_t *queue) {
     return status;
 }
 
+typedef struct {
+    command_t *command;
+    dtt_topic_t *topic;
+    bytes_t failing;
+} consumer_t;
+
+// The handler of `consume`. Returns false if it fails.
+static bool handle_event(const consumer_t *consumer, const dtt_event_t *event) {
+    if (dtt_event_kind(event) != DTT_EVENT_RECEIVED) return true;
+    size_t length = 0;
+    const uint8_t *data = dtt_event_data(event, &length);
+    const bool fails = length == consumer->failing.length && memcmp(data, consumer->failing.data, length) == 0;
+    const uint64_t cursor = dtt_event_cursor(event);
+    if (!fails && cursor != 0 && dtt_topic_commit(consumer->topic, cursor, NULL) != DTT_OK) return false;
+    tell_event(consumer->command, event);
+    return !fails;
+}
+
+static void on_event(void *consumer, const dtt_event_t *event) {
+    if (!handle_event(consumer, event)) dtt_events_fail_callback("the scenario has asked for that", NULL);
+}
+
+static void on_last_event(void *consumer) { wake(((consumer_t *)consumer)->command); }
+
+static dtt_status_t consume(command_t *command, dtt_topic_t *topic) {
+    consumer_t consumer = {command, topic, decode(command->words[2])};
+    dtt_events_t *queue = NULL;
+    TRY(dtt_topic_subscribe, topic, &queue);
+    if (strcmp(command->words[1], "callback") == 0) {
+        TRY(dtt_events_set_callback, queue, on_event, &consumer, on_last_event);
+        is_canceled(command, true);
+    } else {
+        dtt_event_t *event = NULL;
+        for (bool goes_on = true; goes_on && dtt_events_recv(queue, DTT_FOREVER, &event, NULL) == DTT_OK;) {
+            goes_on = handle_event(&consumer, event);
+            dtt_event_free(event);
+        }
+    }
+    dtt_events_free(queue);
+    return DTT_OK;
+}
+
 // `kind` is the word "plain" or "cancelable".
 static void handle(void *kind, dtt_request_t *request) {
     static atomic_uint calls;
@@ -589,6 +631,8 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
     } else if (is(command, "watch")) {
         TRY(dtt_topic_member_changes, topic, &queue);
         return read_to_end(command, queue);
+    } else if (is(command, "consume")) {
+        return consume(command, topic);
     } else if (is(command, "page")) {
         TRY(dtt_topic_stored_before, topic, *words[1] ? number(words[1]) : DTT_LAST_PAGE, number(words[2]), &queue);
         return read_to_end(command, queue);

@@ -167,6 +167,34 @@ std::string request_any(const dtt::topic &topic, const words_t &words, wakeup &w
     });
 }
 
+struct handler_failed : std::runtime_error {
+    handler_failed() : std::runtime_error("the scenario has asked for that") {}
+};
+
+void consume(const std::string &id, const dtt::topic &topic, const words_t &words, wakeup &woken) {
+    const auto handle = [&, failing = bytes(words[2])](dtt::event_view event) {
+        if (!event.is_message()) return;
+        const bool fails = event.data().text() == failing;
+        if (!fails && event.cursor() != 0) topic.commit(event.cursor());
+        tell(id, dtt::event(event));
+        if (fails) throw handler_failed();
+    };
+
+    dtt::events events = topic.subscribe();
+    if (words[1] == "callback") {
+        // The function is destroyed when the subscription has ended.
+        std::shared_ptr<wakeup> tells_end(&woken, [](wakeup *ended) { ended->ring(false); });
+        events.on_event([handle, tells_end = std::move(tells_end)](dtt::event_view event) { handle(event); });
+        woken.wait();
+        return;
+    }
+    try {
+        while (const auto event = events.next()) handle(event->view());
+    } catch (const handler_failed &) {
+        return;
+    }
+}
+
 class driver {
 public:
     void run(const std::string &id, const std::string &verb, const words_t &words, wakeup &woken) {
@@ -374,6 +402,8 @@ private:
             queues_.put(name, topics_[words[1]].stored_after(std::stoull(words[2])));
         } else if (verb == "read") {
             read(id, queues_[name], std::stoi(words[1]), woken);
+        } else if (verb == "consume") {
+            consume(id, topics_[name], words, woken);
         } else if (verb == "page") {
             const std::uint64_t cursor = words[1].empty() ? DTT_LAST_PAGE : std::stoull(words[1]);
             for (const dtt::event &entry : topics_[name].stored_before(cursor, std::stoull(words[2]))) tell(id, entry);

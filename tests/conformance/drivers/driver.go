@@ -471,6 +471,11 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		ctx, cancel := context.WithTimeout(ctx, time.Duration(number(words[2]))*time.Millisecond)
 		defer cancel()
 		return "", topic.Confirm(ctx, sent, stores)
+	case "consume":
+		if words[0] == "callback" {
+			return "impossible", nil
+		}
+		return "", consume(ctx, id, topic, string(bytes(words[1])))
 	case "page":
 		cursor := dtt.LastPage
 		if words[0] != "" {
@@ -493,6 +498,36 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return response.Member.String() + "," + hex.EncodeToString(response.Content), err
 	}
 	return "", fmt.Errorf("unknown command %s", verb)
+}
+
+var errHandler = errors.New("the scenario has asked for that")
+
+func consume(ctx context.Context, id string, topic *dtt.Topic, failing string) error {
+	defer func() {
+		if value := recover(); value != nil && value != errHandler {
+			panic(value)
+		}
+	}()
+	for event, err := range topic.Events(ctx) {
+		if err != nil {
+			return err
+		}
+		message, is := event.(dtt.Received)
+		if !is {
+			continue
+		}
+		if string(message.Content) == failing {
+			tell(id, message)
+			panic(errHandler)
+		}
+		if message.Cursor != 0 {
+			if err := topic.Commit(ctx, message.Cursor); err != nil {
+				return err
+			}
+		}
+		tell(id, message)
+	}
+	return nil
 }
 
 func watch(ctx context.Context, id string, topic *dtt.Topic) error {

@@ -105,30 +105,53 @@ fn report(removal: Removal) -> String {
     format!("{},{}{unanswered}", removal.kept, removal.is_pending)
 }
 
+fn tell(id: &str, event: &Event) {
+    match event {
+        Event::Received(message) => {
+            let origin = message.origin.expect("the topic is private");
+            let cursor = message.cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
+            let content = HEXLOWER.encode(&message.content);
+            let sent_at = unix_ms(origin.sent_at);
+            let sent = format!("{} {sent_at} {}", origin.session, message.delivered_from);
+            let is_neighbors_only = message.scope == DeliveryScope::Neighbors;
+            let flags = [origin.signed, message.replayed, message.late, message.is_direct(), is_neighbors_only];
+            let flags = flags.map(|flag| flag.to_string()).join(" ");
+            println!("{id} item message {} {} {cursor} {content} {sent} {flags}", origin.author, origin.number);
+        }
+        Event::Lagged(count) => println!("{id} item lagged {}", count.unwrap_or(0)),
+        Event::Missed { author, session, first, count } => {
+            println!("{id} item missed {count} {author} {first} {session}");
+        }
+        _ => {}
+    }
+}
+
 async fn read(id: &str, events: &mut Events, mut left: u64) {
     while left > 0
         && let Some(event) = events.next().await
     {
-        match event {
-            Event::Received(message) => {
-                let origin = message.origin.expect("the topic is private");
-                let cursor = message.cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
-                let content = HEXLOWER.encode(&message.content);
-                let sent_at = unix_ms(origin.sent_at);
-                let sent = format!("{} {sent_at} {}", origin.session, message.delivered_from);
-                let is_neighbors_only = message.scope == DeliveryScope::Neighbors;
-                let flags = [origin.signed, message.replayed, message.late, message.is_direct(), is_neighbors_only];
-                let flags = flags.map(|flag| flag.to_string()).join(" ");
-                println!("{id} item message {} {} {cursor} {content} {sent} {flags}", origin.author, origin.number);
-                left -= 1;
-            }
-            Event::Lagged(count) => println!("{id} item lagged {}", count.unwrap_or(0)),
-            Event::Missed { author, session, first, count } => {
-                println!("{id} item missed {count} {author} {first} {session}");
-            }
-            _ => {}
+        tell(id, &event);
+        if matches!(event, Event::Received(_)) {
+            left -= 1;
         }
     }
+}
+
+/// A handler fails by leaving the loop, as `?` does.
+async fn consume(id: &str, topic: &Topic, failing: &[u8]) -> Result<()> {
+    let mut events = topic.subscribe();
+    while let Some(event) = events.next().await {
+        let Event::Received(message) = &event else { continue };
+        if message.content == failing {
+            tell(id, &event);
+            break;
+        }
+        if message.cursor.is_some() {
+            topic.commit(message.cursor).await?;
+        }
+        tell(id, &event);
+    }
+    Ok(())
 }
 
 impl Driver {
@@ -156,19 +179,8 @@ impl Driver {
                 return Ok(path
                     .map_or("none".to_owned(), |path| format!("{},{}", path.is_relayed, path.round_trip.as_millis())));
             }
-            // Rust's `close` has no result. A program that wants one flushes.
-            ["stop", node] => {
-                let flushed = self.nodes.get(node).flush().await;
-                self.nodes.get(node).close().await;
-                flushed?;
-            }
-            ["close", name] => {
-                let was_open = topic(name).state().is_some();
-                topic(name).close().await;
-                if was_open && let Err(error @ Error::System(_)) = topic(name).flush().await {
-                    return Err(error.into());
-                }
-            }
+            ["stop", node] => self.nodes.get(node).close().await?,
+            ["close", name] => topic(name).close().await?,
             ["managed", owner] => return Ok(Ticket::managed(owner.parse()?).to_text().to_string()),
             ["invite", name, role, expires] => {
                 let (role, expires) = (ROLES[role.parse::<usize>()?], Duration::from_millis(expires.parse()?));
@@ -301,7 +313,8 @@ impl Driver {
             ["about", name] => {
                 let topic = topic(name);
                 let protocol = if topic.protocol() == Protocol::V2 { 2 } else { 1 };
-                let what = format!("{},{protocol},{},{}", topic.id(), topic.max_message_size(), topic.is_joined());
+                let is_joined = topic.is_joined() && topic.state() == Some(TopicState::Joined);
+                let what = format!("{},{protocol},{},{is_joined}", topic.id(), topic.max_message_size());
                 let lookups = topic.dht_health().await.lookups;
                 let neighbors: String = topic.neighbors().iter().map(|peer| format!(",{peer}")).collect();
                 return Ok(format!("{what},{},{lookups}{neighbors}", topic.stats().sent));
@@ -418,6 +431,8 @@ impl Driver {
             ["subscribe", new, name, cursor] => queue(new, topic(name).subscribe_after(cursor.parse()?)?),
             ["stored", new, name, cursor] => queue(new, topic(name).stored_after(cursor.parse()?)?),
             ["read", name, count] => read(id, &mut *self.queues.get(name).lock().await, count.parse()?).await,
+            ["consume", _, "callback", _] => return Ok("impossible".to_owned()),
+            ["consume", name, _, failing] => consume(id, &topic(name), &bytes(failing)?).await?,
             ["page", name, cursor, count] => {
                 let mut page = topic(name).stored_before(cursor.parse().unwrap_or(u64::MAX), count.parse()?)?;
                 read(id, &mut page, u64::MAX).await;

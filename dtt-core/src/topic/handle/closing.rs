@@ -36,6 +36,12 @@ impl Topic {
         self.inner.closer.end_wait();
     }
 
+    /// Not for programs: whether closing now would have to wait for an acknowledgment. It is for a destructor, which waits only then.
+    #[doc(hidden)]
+    pub fn lacks_acknowledgment(&self) -> bool {
+        self.inner.outbound.features().is_some_and(|features| features.unacknowledged().is_some())
+    }
+
     /// Not for programs: begins [`Topic::close`] before it returns, on any thread. The result waits for it, and tells how it went.
     #[doc(hidden)]
     pub fn begin_close(&self) -> Closing {

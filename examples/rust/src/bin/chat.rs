@@ -21,6 +21,8 @@ async fn chat() -> Result<()> {
     let node = Node::spawn(node_config()).await?;
     let mut options = Options::new();
     options.set("delivery.history", "20")?;
+    // A chat may end while nobody is there to acknowledge its last line.
+    options.set("delivery.confirm_on_close", "false")?;
     let topic = node.join(name, secret, JoinOptions::default().options(options)).await?;
     println!("I am {}", node.id().fmt_short());
 
@@ -53,7 +55,7 @@ async fn chat() -> Result<()> {
             }
         }
     }
-    node.close().await;
+    node.close().await?;
     Ok(())
 }
 

@@ -55,7 +55,7 @@ async fn member() -> Result<()> {
         }
     }
 
-    node.close().await;
+    node.close().await?;
     Ok(())
 }
 

@@ -8,7 +8,7 @@
 use std::{collections::HashSet, process::ExitCode, time::Duration};
 
 use anyhow::Result;
-use dtt_core::{Event, JoinOptions, Node, Testnet, TopicState, TopicStats, parse};
+use dtt_core::{Event, JoinOptions, Node, Testnet, TopicState, TopicStats, options::Options, parse};
 use dtt_examples::{Input, Usage, arguments};
 
 #[tokio::main]
@@ -24,7 +24,10 @@ async fn peer() -> Result<()> {
     let bootstrap = parse::bootstrap_list(&bootstrap)?;
 
     let node = Node::spawn(Testnet::node_config_for(&bootstrap).build()).await?;
-    let topic = node.join(topic, secret, JoinOptions::default()).await?;
+    let mut options = Options::new();
+    // The last peer to end has nobody to acknowledge its greeting.
+    options.set("delivery.confirm_on_close", "false")?;
+    let topic = node.join(topic, secret, JoinOptions::default().options(options)).await?;
     let mut events = topic.subscribe();
     let (mut input, mut heard, mut told) = (Input::read(), HashSet::new(), HashSet::new());
     let mut greet = tokio::time::interval(Duration::from_millis(500));
@@ -53,7 +56,7 @@ async fn peer() -> Result<()> {
             },
         }
     }
-    node.close().await;
+    node.close().await?;
     Ok(())
 }
 

@@ -80,6 +80,8 @@ int main(int argc, char **argv) {
     dtt_events_t *events = NULL;
     check(dtt_config_new(&config, &error), &error);
     check(dtt_config_use_testnet(config, argv[3], &error), &error);
+    /* Upgrade step: "delivery.confirm_on_close=false" */
+    check(dtt_config_set(config, "delivery.confirm_on_close", "false", &error), &error);
     check(dtt_node_spawn(config, &node, &error), &error);
     dtt_config_free(config);
     check(dtt_node_join(node, (const uint8_t *)argv[2], strlen(argv[2]), (const uint8_t *)secret, strlen(secret), NULL,

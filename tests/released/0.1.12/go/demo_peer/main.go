@@ -24,7 +24,8 @@ func main() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	node, err := dtt.NewNode(ctx, dtt.WithTestnet(os.Args[3]))
+	// Upgrade step: "delivery.confirm_on_close=false"
+	node, err := dtt.NewNode(ctx, dtt.WithTestnet(os.Args[3]), dtt.WithDeliveryConfirmOnClose(false))
 	if err != nil {
 		log.Fatal(err)
 	}

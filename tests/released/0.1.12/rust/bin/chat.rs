@@ -53,7 +53,8 @@ async fn chat() -> Result<()> {
             }
         }
     }
-    node.close().await;
+    // Upgrade step: "Rust's `close` returns a result"
+    node.close().await?;
     Ok(())
 }
 

@@ -55,7 +55,8 @@ async fn member() -> Result<()> {
         }
     }
 
-    node.close().await;
+    // Upgrade step: "Rust's `close` returns a result"
+    node.close().await?;
     Ok(())
 }
 
