@@ -164,9 +164,11 @@ async def resuming_skips_no_message_that_the_program_has_not_taken(world: World)
 @scenario
 async def resuming_gives_the_first_subscriber_what_others_published_during_the_downtime(world: World) -> None:
     do, items, writer = world.driver.do, world.driver.items, await world.alone()
-    await do("broadcast", writer.name, b"before the first subscription")
     reader = await _next_run(world, writer, "log")
-    await _store(world, writer, [b"stored before the first subscription"])
+    await _store(world, writer, [b"of a run without a subscriber"])
+    await do("stop", reader.node.name)
+
+    reader = await _next_run(world, writer, "log")
     await world.queue(reader)
     await do("broadcast", reader.name, b"own")
     await do("stop", reader.node.name)
