@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import sys
 import threading
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from types import CodeType, FrameType
+from typing import Any
 
 from dtt import _dtt, _wait
 from dtt._checks import Duration
@@ -23,11 +25,19 @@ def _caller() -> tuple[int, object]:
 class _Run:
     """What remains of a loop when it has ended."""
 
-    __slots__ = ("caller", "end")
+    __slots__ = ("caller", "dropped_by", "end", "read_by")
 
     def __init__(self) -> None:
         self.caller = _caller()
         self.end = _dtt.LoopEnd()
+        #: The function that has asked the iterator for events, and the one that has let go of the iterator.
+        self.read_by: CodeType | None = None
+        self.dropped_by: CodeType | None = None
+
+    def was_left(self) -> bool:
+        """Whether ``break`` or ``return`` has ended the loop. An iterator that a variable or a generator expression has
+        held is dropped later and elsewhere, when an exception is no longer visible."""
+        return self.end.was_left() and self.dropped_by is self.read_by
 
 
 class Position:
@@ -63,7 +73,7 @@ class Position:
         self._holder = None
         if holder is None or sys.exc_info()[1] is not None:
             return
-        if holder.end.was_left() and holder.caller == _caller():
+        if holder.was_left() and holder.caller == _caller():
             self.mark()
 
 
@@ -82,13 +92,24 @@ class Loop:
         return self
 
     def __next__(self) -> Event:
+        self._note_reader()
         return self._events._next_for(self._run)
 
     def __aiter__(self) -> Loop:
         return self
 
-    async def __anext__(self) -> Event:
-        return await self._events._anext_for(self._run)
+    def __anext__(self) -> Coroutine[Any, Any, Event]:
+        self._note_reader()
+        return self._events._anext_for(self._run)
+
+    def __del__(self, _get_frame: Callable[[], FrameType] = sys._getframe) -> None:
+        # At exit, Python may have cleared this module's names.
+        if (frame := _get_frame().f_back) is not None:
+            self._run.dropped_by = frame.f_code
+
+    def _note_reader(self) -> None:
+        if self._run.read_by is None:
+            self._run.read_by = sys._getframe(2).f_code
 
 
 class LoggedEvents(Events):

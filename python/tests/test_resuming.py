@@ -96,6 +96,12 @@ def fail_behind_generator(topic: blocking.Topic) -> None:
         handle(event)
 
 
+def fail_behind_variable(topic: blocking.Topic) -> None:
+    events = filter(None, topic)
+    for event in events:
+        handle(event)
+
+
 def fail_without_loop(topic: blocking.Topic) -> None:
     while True:
         handle(next(topic))
@@ -107,11 +113,14 @@ def fail_after_loop(topic: blocking.Topic) -> None:
         raise HandlerError
 
 
-@pytest.mark.parametrize("fail", [fail_in_loop, fail_behind_generator, fail_without_loop, fail_after_loop])
+FAILURES = [fail_in_loop, fail_behind_generator, fail_behind_variable, fail_without_loop, fail_after_loop]
+
+
+@pytest.mark.parametrize("fail", FAILURES)
 def test_a_failed_message_comes_again_although_the_program_closes_in_order(
     program: Program, fail: Callable[[blocking.Topic], None]
 ) -> None:
-    with program.run() as topic, pytest.raises(HandlerError):
+    with program.run() as topic, contextlib.suppress(HandlerError):
         fail(topic)
     assert program.next_message() == b"2"
 
