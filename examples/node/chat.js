@@ -45,7 +45,8 @@ async function listen(topic) {
 try {
   const { DTT_BOOTSTRAP: bootstrap, DTT_CONFIG: config } = process.env;
   const node = await Node.start(parseOptions(config ?? '', bootstrap ? Testnet.nodeOptionsFor(bootstrap) : {}));
-  const topic = await node.join(name, { secret, history: 20 });
+  // The room may be empty, so closing waits for nobody.
+  const topic = await node.join(name, { secret, history: 20, delivery: { confirmOnClose: false } });
   console.log(`I am ${short(node.id)}`);
   const listening = listen(topic);
   for await (const line of createInterface({ input: process.stdin })) {

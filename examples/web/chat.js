@@ -92,7 +92,8 @@ async function chat() {
   $('name').textContent = ticket.name ?? 'dtt chat';
   const node = await Node.start(await (await fetch('options.json')).json());
   $('nick').value = sessionStorage.nick ?? 'Guest';
-  const topic = await node.join(ticket, { nick: $('nick').value, history: 50 });
+  // The room may be empty, so closing waits for nobody.
+  const topic = await node.join(ticket, { nick: $('nick').value, history: 50, delivery: { confirmOnClose: false } });
 
   $('nick').onchange = () => {
     sessionStorage.nick = $('nick').value;

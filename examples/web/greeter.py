@@ -30,7 +30,9 @@ def report(topic: blocking.Topic) -> None:
         time.sleep(1)
 
 
-with blocking.Node(dtt.Testnet.node_config_for(sys.argv[1]).with_options(sys.argv[2])) as node:
+config = dtt.Testnet.node_config_for(sys.argv[1]).with_options(sys.argv[2])
+# The room may be empty, so closing waits for nobody.
+with blocking.Node(config.with_options("delivery.confirm_on_close=false")) as node:
     topic = node.join(dtt.Ticket.create("Demo"), nick="Python")
     print(topic.ticket(), flush=True)
     threading.Thread(target=report, args=(topic,), daemon=True).start()

@@ -40,6 +40,8 @@ export declare class Node {
   get isClosed(): boolean
   /** Closes all topics and all connections. */
   close(): Call<undefined>
+  /** Closing does not wait for an acknowledgment, or not any longer. */
+  endCloseWait(): void
 }
 
 /** A question of the engine to a rotation. */
@@ -68,6 +70,12 @@ export declare class Queue {
    * means that the queue has ended.
    */
   take(max: number, wakes: Wakes, number: number): Maybe<Array<Event>>
+  /** Whether the log saves this subscriber's position. */
+  get resumes(): boolean
+  /** Whether the subscriber began after the last commit of `log.reader`. */
+  get isNamedReader(): boolean
+  /** The program has handled the first `count` events that `take` has given. */
+  markHandled(count: number): void
   /** Removes a wait. */
   forget(number: number): void
   /** Releases the queue, and ends all waits. */
@@ -201,6 +209,8 @@ export declare class Topic {
   joined(timeout?: number | undefined | null): Call<undefined>
   dhtHealth(): Call<Shown<DhtHealth>>
   close(): Call<undefined>
+  /** Closing does not wait for an acknowledgment, or not any longer. */
+  endCloseWait(): void
 }
 
 /** The waits of one JavaScript thread that are over, by their numbers. */
@@ -237,8 +247,11 @@ export interface AccessList {
   names: Record<string, string>
 }
 
-/** Closes the nodes of a thread that exits. For the main thread, that is put off until the program's own `exit` listeners have run. */
-export declare function closeNodes(nodes: Array<Node>, isMainThread: boolean): void
+/**
+ * Closes the nodes of a thread that exits. For the main thread, that is put off until the program's own `exit` listeners have run.
+ * A thread that has failed waits for no acknowledgment.
+ */
+export declare function closeNodes(nodes: Array<Node>, isMainThread: boolean, hasFailed: boolean): void
 
 /** A ticket of a new topic. */
 export declare function createTicket(name?: string | undefined | null): string

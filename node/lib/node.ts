@@ -1,7 +1,8 @@
+import { close, unlessAborted } from './closing.js';
 import { checked, wellFormed } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation, type SyncReport } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
-import { atExit, fileURLToPath, isMainThread } from './platform.js';
+import { atExit, fileURLToPath, isMainThread, letInterruptKill } from './platform.js';
 import type { CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
 import { place, type SecretKey, type Ticket } from './secrets.js';
@@ -26,7 +27,7 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
   /** Which earlier messages come, as far as other members still have them: this many of the last ones, or those younger than a text says: `5min`. */
   history?: number | Extract<Duration, string>;
   /**
-   * The file of the topic's log, which is made if there is none. With it the topic remembers its messages: see `after` of `Topic.events`.
+   * The file of the topic's log, which is made if there is none. With it a reader resumes after a restart: see `Topic.events`.
    * Several topics of a program can share a file. Nobody can read it without the topic's secret.
    */
   log?: string | URL | LogOptions;
@@ -51,8 +52,10 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
 const open = new Map<Node, Native>();
 
 // This tells the peers, and takes no longer than closing takes.
-atExit(() => {
-  if (open.size > 0) native.closeNodes([...open.values()], isMainThread);
+atExit((hasFailed) => {
+  if (open.size === 0) return;
+  letInterruptKill();
+  native.closeNodes([...open.values()], isMainThread, hasFailed);
 });
 
 /**
@@ -237,12 +240,23 @@ export class Node {
   }
 
   /**
-   * Closes all topics, tells the peers and closes all connections, within `closeTimeout`. It also waits until its logs are closed.
-   * Closing twice is fine. The first call rejects with `DTT_SYSTEM` if the disk has refused the rest of a log.
+   * Closes all topics as `Topic.close` does, tells the peers and closes all connections.
+   *
+   * A topic without a log first waits until another member has acknowledged its newest message and write. The rest takes at most
+   * `closeTimeout`, unless a slow disk needs longer to close a log. Aborting `signal` ends the wait for an acknowledgment, and the node
+   * still closes. Closing twice is fine, and repeats no error.
+   *
+   * It rejects with a `DttError`, although the node is closed all the same:
+   * - `DTT_TIMEOUT`: no member has acknowledged the newest message or write of a topic, which may be lost.
+   * - `DTT_SYSTEM`: the disk has refused the rest of a log.
    */
-  close(): Promise<void> {
-    if (this.#closing) return this.#closing.catch(() => {});
-    this.#closing = call(() => this.#native.close()).finally(() => {
+  close(options?: Waiting): Promise<void> {
+    const closing = this.#closing?.catch(() => {}) ?? this.#beginClosing();
+    return unlessAborted(closing, this.#native, options?.signal);
+  }
+
+  #beginClosing(): Promise<void> {
+    this.#closing = close(this.#native).finally(() => {
       open.delete(this);
       this.#topics.clear();
     });

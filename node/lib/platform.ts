@@ -45,8 +45,35 @@ export function repeat(call: () => void, interval: number): () => void {
   return () => clearInterval(timer);
 }
 
-export function atExit(call: () => void): void {
-  process.on('exit', call);
+/** `hasFailed` says that the exit code is not 0, as after an uncaught exception. */
+export function atExit(call: (hasFailed: boolean) => void): void {
+  process.on('exit', (code) => call(Boolean(code)));
+}
+
+/** The event loop has ended, so a listener for Ctrl-C can no longer run. It would only keep Ctrl-C from ending the process. */
+export function letInterruptKill(): void {
+  process.removeAllListeners('SIGINT');
+}
+
+const interruptible = new Set<() => void>();
+
+function interrupt(): void {
+  for (const call of interruptible) call();
+  interruptible.clear();
+  // The program has removed its own listener meanwhile, so it expects Ctrl-C to end the process.
+  if (process.listenerCount('SIGINT') === 0) process.kill(process.pid, 'SIGINT');
+}
+
+/** Calls a function at Ctrl-C, if the program handles that signal. Otherwise Ctrl-C ends the process anyway. Returns what ends that. */
+export function onInterrupt(call: () => void): () => void {
+  if (process.listenerCount('SIGINT') === 0) return () => {};
+  // The listener is gone before the program's listeners run, since some libraries act only if they find no other listener.
+  if (interruptible.size === 0) process.prependOnceListener('SIGINT', interrupt);
+  interruptible.add(call);
+  return () => {
+    interruptible.delete(call);
+    if (interruptible.size === 0) process.off('SIGINT', interrupt);
+  };
 }
 
 export function warnOfLine(text: string, target: string): void {

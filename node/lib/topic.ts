@@ -1,6 +1,7 @@
+import { close, unlessAborted } from './closing.js';
 import { checked, DttError, wellFormed } from './errors.js';
 import type { Event, Member, MemberChange } from './event-types.js';
-import { Events } from './events.js';
+import { Events, type Position } from './events.js';
 import type {
   AccessList,
   Bytes,
@@ -9,6 +10,7 @@ import type {
   Topic as Native,
   NodeAddress,
   OpenInvitation,
+  Queue,
   Removal,
   Value,
 } from './native.js';
@@ -52,7 +54,7 @@ function id(member: string | { id: string } | undefined): string {
 
 /**
  * A topic that has been joined: see `Node.join`. `for await (const event of topic)` reads the one queue of this object, however often it
- * begins. `events` makes further independent ones.
+ * begins. With `log.reader`, a loop that follows another one begins after the last commit. `events` makes further independent queues.
  *
  * Protocol version 1 promises neither delivery nor order: a message without a neighbor goes nowhere, and an identical
  * payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
@@ -203,8 +205,12 @@ export class Topic implements AsyncIterable<Event> {
    * further one begins with the present state and neighbors. This node's own broadcasts do not come back. A subscriber
    * that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`.
    *
-   * With the option `log.reader`, the subscriber begins as if `after` were the cursor of the last `commit`. That is how
-   * a program resumes after a restart.
+   * With a log, the topic's first subscriber resumes. It gets what the last run has left unhandled and what was
+   * published meanwhile, flagged `replayed`, and it reads from the log when it falls behind. An event counts as handled
+   * when the program asks for the next one. So the last event of a run comes again, also after a `break`.
+   *
+   * With the option `log.reader`, the subscriber begins as if `after` were the cursor of the last `commit`. It goes back
+   * to the last commit when `break`, `return` or an exception has left its loop.
    *
    * With `after`, the subscriber reads the topic's log instead, and then follows new messages. Pass the `cursor` of the
    * last message that the program has handled, or `null` for the whole log. Save the cursor after handling each
@@ -219,10 +225,22 @@ export class Topic implements AsyncIterable<Event> {
    * - `DTT_INVALID_ARGUMENT`: `after` is no cursor, or is given although the topic has no log.
    */
   events(options?: Waiting & { after?: string | null }): Events {
+    const after = options?.after === null ? '0' : options?.after;
+    if (after === undefined) return this.#subscribe(options?.signal);
     return new Events(
-      checked(() => this.#native.subscribe(options?.after === null ? '0' : options?.after)),
+      checked(() => this.#native.subscribe(after)),
       options?.signal,
     );
+  }
+
+  #subscribe(signal?: AbortSignal): Events {
+    const subscribe = (): Queue => checked(() => this.#native.subscribe());
+    const queue = subscribe();
+    const position: Position = {};
+    if (queue.resumes) position.markHandled = (count) => queue.markHandled(count);
+    // A closed topic takes no commit, so its queue may go on as it is.
+    if (queue.isNamedReader) position.afterLastCommit = () => (this.closed ? undefined : subscribe());
+    return new Events(queue, signal, false, position);
   }
 
   /**
@@ -264,12 +282,15 @@ export class Topic implements AsyncIterable<Event> {
    * so a fast reader can commit once for many.
    *
    * A lower cursor rewinds later subscribers, and `'0'` rewinds them to the start of the log. `undefined` saves nothing:
-   * a message to the neighbors has no cursor. While the node is suspended, the call waits.
+   * a message to the neighbors has no cursor.
+   *
+   * Commits are saved in the order of their calls. While the node is suspended, the call waits until the node resumes,
+   * or until the subscriber, the topic or the node closes.
    *
    * It rejects with a `DttError`:
    * - `DTT_INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
    * - `DTT_SYSTEM`: the log cannot be written, as on a full disk.
-   * - `DTT_CLOSED`: the topic is closed.
+   * - `DTT_CLOSED`: the topic is closed, or the subscriber was closed while the node is suspended.
    */
   commit(cursor: string | undefined, options?: Waiting): Promise<void> {
     return call(() => this.#native.commit(cursor), options?.signal);
@@ -309,8 +330,8 @@ export class Topic implements AsyncIterable<Event> {
    * `delivery.recent` (3 s).
    *
    * Subscribers get an author's messages once and in order. That is the order of the calls, also if they are awaited
-   * together. A stored message survives a crash of the process, and after `flush` a loss of power. Members download a
-   * content above 128 KiB, so confirm it before closing the topic.
+   * together. A stored message survives a crash of the process, and after `flush` a loss of power. Without a log,
+   * `close` waits until a member has the newest message.
    *
    * It rejects with a `DttError`:
    * - `DTT_TOO_LARGE`: the content exceeds `maxMessageSize`.
@@ -540,16 +561,27 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their queues. It rejects with
-   * `DTT_SYSTEM` if the disk has refused the rest of the log; the topic is closed all the same.
+   * Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their queues.
+   *
+   * Without a log, the call first waits until another member has acknowledged the newest message and write. That wait
+   * ends 30 s after the `broadcast` or `set`, or later while bytes move. A given `closeTimeout` replaces the 30 s, and
+   * `delivery: { confirmOnClose: false }` turns the wait and its error off. Aborting `signal` ends the wait, and the
+   * topic still closes.
+   *
+   * The rest takes at most `closeTimeout`, unless a slow disk needs longer to close the log. Closing again repeats no
+   * error.
+   *
+   * It rejects with a `DttError`, although the topic is closed all the same:
+   * - `DTT_TIMEOUT`: no member has acknowledged the newest message or write, which may be lost.
+   * - `DTT_SYSTEM`: the disk has refused the rest of the log.
    */
-  close(): Promise<void> {
-    return call(() => this.#native.close());
+  close(options?: Waiting): Promise<void> {
+    return unlessAborted(close(this.#native), this.#native, options?.signal);
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<Event, undefined> {
     // This also works for a closed topic, whose events can still be read.
-    this.#own ??= new Events(this.#native.subscribe());
+    this.#own ??= this.#subscribe();
     return this.#own;
   }
 

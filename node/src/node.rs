@@ -64,14 +64,25 @@ pub fn start_node(options: Vec<(String, OptionValue)>, key: Option<Uint8ArraySli
 }
 
 /// Closes the nodes of a thread that exits. For the main thread, that is put off until the program's own `exit` listeners have run.
+/// A thread that has failed waits for no acknowledgment.
 #[napi]
-pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>, is_main_thread: bool) -> Result<()> {
+pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>, is_main_thread: bool, has_failed: bool) -> Result<()> {
+    if has_failed && is_main_thread {
+        dtt_core::end_all_close_waits();
+    } else if has_failed {
+        nodes.iter().try_for_each(|node| node.end_close_wait())?;
+    }
+
     if is_main_thread && dtt_embed::exit::register() {
         return Ok(());
     }
     let closing = nodes.iter().map(|node| Ok(node.0.get()?.begin_close())).collect::<Result<Vec<_>>>()?;
     for node in closing {
-        node.wait_blocking();
+        let closed = node.wait_blocking();
+        // The engine has logged the error, but the main thread's logger gets no further turn.
+        if is_main_thread && let Err(error) = closed.result() {
+            dtt_embed::log::write_to_stderr(error);
+        }
     }
     Ok(())
 }
@@ -200,7 +211,14 @@ impl Node {
     #[napi]
     pub fn close(&self) -> Result<Call<()>> {
         let closing = self.0.get()?.begin_close();
-        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) })
+        Call::try_now(async move { closing.wait().await.result() })
+    }
+
+    /// Closing does not wait for an acknowledgment, or not any longer.
+    #[napi]
+    pub fn end_close_wait(&self) -> Result<()> {
+        self.0.get()?.end_close_wait();
+        Ok(())
     }
 }
 

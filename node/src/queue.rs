@@ -46,6 +46,25 @@ impl Queue {
         }
     }
 
+    /// Whether the log saves this subscriber's position.
+    #[napi(getter)]
+    pub fn resumes(&self) -> bool {
+        self.0.resumes()
+    }
+
+    /// Whether the subscriber began after the last commit of `log.reader`.
+    #[napi(getter)]
+    pub fn is_named_reader(&self) -> bool {
+        self.0.is_named_reader()
+    }
+
+    /// The program has handled the first `count` events that `take` has given.
+    #[napi]
+    pub fn mark_handled(&self, count: f64) {
+        // If `take` has left an event out, the count is too low. That can repeat a message, but never skips one.
+        self.0.mark_handled(count as u64);
+    }
+
     /// Removes a wait.
     #[napi]
     pub fn forget(&self, number: i64) {

@@ -198,8 +198,8 @@ impl Topic {
     #[napi]
     pub fn commit(&self, cursor: Option<String>) -> Result<Call<()>> {
         let cursor = cursor.map(|cursor| parse_cursor("cursor", &cursor)).transpose()?;
-        let topic = self.0.get()?.clone();
-        Call::begin(async move { topic.commit(cursor).await })
+        // The commit takes its place in the order here, on the program's thread.
+        Call::begin(self.0.get()?.commit(cursor))
     }
 
     /// Waits until all that is in the topic's log survives a loss of power.
@@ -382,7 +382,14 @@ impl Topic {
     #[napi]
     pub fn close(&self) -> Result<Call<()>> {
         let closing = self.0.get()?.begin_close();
-        Call::try_now(async move { closing.wait().await.log.map_err(Fault::from) })
+        Call::try_now(async move { closing.wait().await.result() })
+    }
+
+    /// Closing does not wait for an acknowledgment, or not any longer.
+    #[napi]
+    pub fn end_close_wait(&self) -> Result<()> {
+        self.0.get()?.end_close_wait();
+        Ok(())
     }
 }
 

@@ -1,36 +1,10 @@
 // How the process ends: whole programs, each in a process of its own.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
+import { run } from './programs.js';
 import { next, PATIENCE, start, testnet } from './support.js';
-
-const head = `
-import { Node, Testnet } from 'dtt';
-import { Worker } from 'node:worker_threads';
-const options = Testnet.nodeOptionsFor('${testnet.bootstrap.join(',')}');
-const start = async (name = 'process', more = {}) => {
-  const node = await Node.start(options);
-  return [node, await node.join(name, { secret: 's', ...more })];
-};
-`;
-
-/** Runs a program, and acts on it when it has said something. Gives its exit code or signal, and what it said. */
-async function run(source: string, act?: (pid: NodeJS.Process['pid']) => void): Promise<[number | string, string, string]> {
-  const child = spawn(process.execPath, ['--input-type=module', '--eval', head + source], { stdio: ['ignore', 'pipe', 'pipe'] });
-  let [output, errors] = ['', ''];
-  child.stderr.on('data', (data) => {
-    errors += data;
-  });
-  child.stdout.on('data', (data) => {
-    if (output === '') act?.(child.pid ?? 0);
-    output += data;
-  });
-  const [code, signal] = await once(child, 'close');
-  return [code ?? signal, output, errors];
-}
 
 test('a program ends by itself once its node is closed', async () => {
   assert.deepEqual(await run(`const [node] = await start(); console.log('on'); await node.close();`), [0, 'on\n', '']);
@@ -39,7 +13,7 @@ test('a program ends by itself once its node is closed', async () => {
 
 test('an open node keeps the process running, and a wait for events alone does not', async () => {
   const [code, output] = await run(
-    `const [node, topic] = await start('waits');
+    `const [node, topic] = await start('waits', { delivery: { confirmOnClose: false } });
      void (async () => { for await (const event of topic) if (event.type === 'received') { console.log('heard'); node.unref(); } })();
      topic.broadcast('x');
      const [other, theirs] = await start('waits');
@@ -149,7 +123,7 @@ const worker = (source: string): string => `
   const worker = () => new Worker(\`import('dtt').then(async ({ Node, Testnet }) => {
     const { parentPort } = await import('node:worker_threads');
     const node = await Node.start(Testnet.nodeOptionsFor('${testnet.bootstrap.join(',')}'));
-    const topic = await node.join('workers', { secret: 's', unsignedMessages: true });
+    const topic = await node.join('workers', { secret: 's', unsignedMessages: true, delivery: { confirmOnClose: false } });
     parentPort.postMessage('on');
     ${source}
   })\`, { eval: true });

@@ -9,6 +9,8 @@ export const PATIENCE = 120_000;
 export const testnet = await Testnet.start({ nodes: 4 });
 const nodes: Node[] = [];
 after(async () => {
+  // A test may leave a message that nobody has acknowledged, so this waits for none.
+  await Promise.allSettled(nodes.map((node) => node.close({ signal: AbortSignal.abort() })));
   await Promise.all(nodes.map((node) => node.close()));
   await testnet.close();
 });

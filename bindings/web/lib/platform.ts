@@ -24,7 +24,14 @@ export function repeat(call: () => void, interval: number): () => void {
 }
 
 /** Importing adds no listener. `leaving.ts` does this job from the first node on. */
-export function atExit(_call: () => void): void {}
+export function atExit(_call: (hasFailed: boolean) => void): void {}
+
+/** A page gets no Ctrl-C. */
+export function letInterruptKill(): void {}
+
+export function onInterrupt(_call: () => void): () => void {
+  return () => {};
+}
 
 export function warnOfLine(text: string, target: string): void {
   console.warn(`${target}: ${text}`);

@@ -4,6 +4,7 @@ import type * as declared from './binding.js';
 import { fault, type Pending, Reference, Remote, whenLoaded } from './channel.js';
 import { immediate } from './immediate.js';
 import { leaveWithPage } from './leaving.js';
+import { warn } from './platform.js';
 import { polled } from './polling.js';
 import { Topic } from './remote-topic.js';
 import type { NodeStats } from './statistics.js';
@@ -73,6 +74,7 @@ class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 
   suspend: Native['suspend'] = () => polled(this.call('suspend'));
   resume: Native['resume'] = () => polled(this.call('resume'));
   close: Native['close'] = () => polled({ done: this.call('close').done.finally(this.releaseKey).finally(this.#forget), cancel: () => {} });
+  endCloseWait = (): void => void this.call('endCloseWait').done.catch(warn);
 }
 
 /** To others, two nodes with one key are one, and each misses what the other gets. Returns what releases the key. */

@@ -121,6 +121,7 @@ export class Topic extends Reference<Snapshot> implements Native {
   cancelInvitationByHandle: Native['cancelInvitationByHandle'] = this.#method('cancelInvitationByHandle');
   accessAfter: Native['accessAfter'] = this.#method('accessAfter');
   close: Native['close'] = this.#method('close');
+  endCloseWait = (): void => void this.call('endCloseWait').done.catch(warn);
 
   storedAfter = noLog;
   storedBefore = noLog;
@@ -162,6 +163,10 @@ export class Topic extends Reference<Snapshot> implements Native {
     });
     return {
       take: (_most, wakes: Wakes, number) => batches.take(wakes, number),
+      // A page has no log, and so no position.
+      resumes: false,
+      isNamedReader: false,
+      markHandled: noLog,
       forget: (number) => batches.forget(number),
       close: () => {
         batches.cancel();

@@ -100,7 +100,13 @@ impl Node {
     }
 
     pub fn close(&self) -> Call {
-        self.run(async |node| node.close().await)
+        let node = self.0.clone();
+        Call::done(async move { node.close().await })
+    }
+
+    #[wasm_bindgen(js_name = endCloseWait)]
+    pub fn end_close_wait(&self) {
+        self.0.end_close_wait();
     }
 }
 

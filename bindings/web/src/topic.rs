@@ -156,15 +156,18 @@ impl Topic {
 
     pub fn close(&self) -> Call {
         let topic = self.topic.clone();
-        Call::done(async move {
-            topic.close().await;
-            Ok(())
-        })
+        Call::done(async move { topic.close().await })
+    }
+
+    #[wasm_bindgen(js_name = endCloseWait)]
+    pub fn end_close_wait(&self) {
+        self.topic.end_close_wait();
     }
 
     /// Closes without waiting for anybody, since the tab is about to go.
     pub fn leave(&self) {
-        self.topic.close().now_or_never();
+        // No program is left to hear of an error.
+        let _ = self.topic.close().now_or_never();
     }
 }
 

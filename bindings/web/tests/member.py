@@ -13,6 +13,8 @@ from dtt import blocking
 
 bootstrap, options, ticket = sys.argv[1:]
 config = dtt.Testnet.node_config_for(bootstrap).with_options(options)
+# The page may be gone before this member closes.
+config = config.with_options("delivery.confirm_on_close=false")
 if ticket == "managed":
     config = dataclasses.replace(config, secret_key=dtt.SecretKey.generate())
     ticket = str(dtt.Ticket.managed(config.secret_key.id))

@@ -35,6 +35,29 @@ test('a ticket with addresses needs no gateway', async () => {
   await talk(both, 1 << 20);
 });
 
+test('closing delivers the message of a page that has just joined', async () => {
+  const [member, page] = [await python(services, ''), await open(browser, url)];
+  await page.evaluate(async (ticket) => {
+    const node = await start();
+    await (await node.join(new dtt.Ticket(ticket))).broadcast('last words');
+    await node.close();
+  }, member.ticket);
+  assert.equal(await member('receive()'), 'last words');
+});
+
+test('closing alone fails, and an abort ends its wait', async () => {
+  const page = await open(browser, url);
+  const closeAlone = async (closeTimeout, isAborted) => {
+    const node = await start({ closeTimeout });
+    await (await node.join(dtt.Ticket.create())).broadcast('unheard');
+    const error = await node.close({ signal: isAborted ? AbortSignal.timeout(50) : undefined }).catch((error) => error);
+    await node.close();
+    return `${error.name} ${error.message}`;
+  };
+  assert.match(await page.evaluate(closeAlone, '1s', false), /^DttError .*confirm_on_close/);
+  assert.match(await page.evaluate(closeAlone, '1d', true), /^TimeoutError/);
+});
+
 test('a name and a secret find a member through the gateway', async () => {
   const page = await open(browser, url);
   const member = await python(services, '', await page.evaluate(async () => String(await dtt.Ticket.fromSecret('name', 'secret'))));

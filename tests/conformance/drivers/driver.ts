@@ -89,6 +89,22 @@ const tellValue = (id: string, { key, content, author, sentAt, replayed }: Value
 
 const report = ({ kept, isPending, unanswered }: Removal): string => [kept, isPending, ...unanswered].join();
 
+/** Handles a topic's messages as the manual teaches, and fails at the one with this content. */
+async function consume(id: string, topic: Topic, failing: Buffer): Promise<void> {
+  const failure = new Error('the handler has failed');
+  try {
+    for await (const event of topic) {
+      if (event.type !== 'received') continue;
+      const fails = failing.equals(Buffer.from(event.content));
+      if (!fails && event.cursor !== undefined) await topic.commit(event.cursor);
+      tell(id, event);
+      if (fails) throw failure;
+    }
+  } catch (error) {
+    if (error !== failure) throw error;
+  }
+}
+
 async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
   const [name, first, second, third] = words;
   const topic = topics[name];
@@ -156,6 +172,8 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'drain':
     case 'serve':
       return 'impossible';
+    case 'consume':
+      return first === 'loop' ? consume(id, topic, bytes(second)) : 'impossible';
     case 'observe':
       for await (const event of queues[name]) tellState(id, event);
       return;

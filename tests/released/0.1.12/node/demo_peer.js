@@ -12,7 +12,8 @@ if (process.argv.length !== 5 || !name || !topicName || !bootstrap || secret ===
 }
 
 const node = await Node.start(Testnet.nodeOptionsFor(bootstrap));
-const topic = await node.join(topicName, { secret });
+// Upgrade step: "delivery.confirm_on_close=false"
+const topic = await node.join(topicName, { secret, delivery: { confirmOnClose: false } });
 let joined = new AbortController();
 
 async function greet() {
