@@ -15,7 +15,6 @@ use crate::{
         error::{Error, Result},
         ids::PeerId,
         mode::NodeMode,
-        refusal::Refusal,
         sync::Unpoisoned,
         time::{Instant, timeout, timeout_at},
         weak_map::WeakMap,
@@ -120,11 +119,6 @@ impl Collector {
             let report = match self.ask_owner(Request::GetReport { key, wait_ms: wait.as_millis() as u64 }).await {
                 Ok(Reply::Report(report)) if report.is_pending && began.elapsed() < limit => continue,
                 Ok(Reply::Report(report)) => report,
-                // An owner of an earlier release asks no keeper.
-                Err(error) if error.is_reset() => {
-                    let unanswered = timeout(timers::OWNER_TIMEOUT, self.keepers()).await.unwrap_or_default().1;
-                    Report { unanswered, ..self.present_report(key) }
-                }
                 _ => Report { is_pending: true, ..self.present_report(key) },
             };
             return report.into();
@@ -142,9 +136,6 @@ impl Collector {
         match self.ask_owner(Request::Collect { key, keepers }).await {
             Ok(Reply::Report(report)) => Ok(report.into()),
             Ok(Reply::Denied(denial)) => Err(denial.into()),
-            Err(error) if error.is_reset() => {
-                Err(Error::Denied(format!("{}, which cannot collect history", Refusal::OwnerTooOld.words())))
-            }
             _ => Err(Error::Lost),
         }
     }

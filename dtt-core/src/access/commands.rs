@@ -212,27 +212,12 @@ impl Commands {
     }
 
     async fn ask_owner(&self, request: &Request) -> Result<Reply> {
-        let state = &self.exchange.state;
-        let owner = state.owner;
+        let owner = self.exchange.state.owner;
         if !self.reach(owner).await {
             return Ok(Reply::Denied(Denial::OwnerAbsent));
         }
 
-        let needs_rosters = matches!(
-            request,
-            Request::GetInvitations
-                | Request::Command(
-                    Command::InviteNamed { .. } | Command::GrantNamed { .. } | Command::CancelByHandle { .. }
-                )
-        );
-        match self.exchange.ask(owner, request).await {
-            Ok(reply) => Ok(reply),
-            // Such an owner signs no rosters, and resets the stream of a request that it does not know.
-            Err(_) if needs_rosters && self.exchange.compare(owner).await && state.view.borrow().lacks_names() => {
-                Err(Error::Denied(format!("{}, which knows neither names nor handles", Refusal::OwnerTooOld.words())))
-            }
-            Err(_) => Err(Error::Lost),
-        }
+        self.exchange.ask(owner, request).await.or(Err(Error::Lost))
     }
 }
 

@@ -173,7 +173,7 @@ impl Exchange {
         Ok(lists)
     }
 
-    /// A failure gives none: a node of 0.1.0-5 refuses the request, and a list must not depend on it.
+    /// A failure gives none: a list must be installed even if its roster cannot be had.
     async fn fetch_rosters(&self, peer: EndpointId) -> Vec<Roster> {
         let Ok(response) = self.control.call(peer, &Request::GetRosters, None).await else { return Vec::new() };
         let frames: Vec<_> = response.frames().take(MAX_FORKS).collect().await;

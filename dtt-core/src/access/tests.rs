@@ -20,7 +20,6 @@ use crate::{
         v2::{
             Root, TopicKeys,
             access::{Denial::*, Role::*, *},
-            replication::Frame,
         },
     },
 };
@@ -82,14 +81,6 @@ fn a_removal_that_names_a_version_needs_the_list_of_that_version() {
     assert_eq!(team.run(remove(present)), Ok(()));
     assert_eq!(team.view.role(&id(0)), None);
     assert_eq!(team.run(remove(present)), Ok(()), "the first answer may have been lost");
-}
-
-#[test]
-fn the_version_of_a_removal_follows_the_fields_of_release_6() {
-    let remove = |version| Request::Command(Command::Remove { key: id(0), skips_collection: true, version });
-    let released = [&[3, 3][..], &id(0), &[1]].concat();
-    assert!(Request::from_bytes(&released) == Some(remove(None)));
-    assert!(remove(Some(7)).to_bytes().starts_with(&released));
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl View {
         self.lists.first().map_or(0, |list| list.version)
     }
 
-    /// The owner signs a roster beside each list, but a node of 0.1.0-5 passes on only the list.
+    /// The owner signs a roster beside each list, but the roster is fetched later, and a list that 0.1.0-5 has stored has none.
     pub(super) fn lacks_names(&self) -> bool {
         self.names.version() < self.version()
     }

@@ -42,13 +42,11 @@ pub enum Refusal {
     ListChanged,
     /// This node has a log, but has lost its access list.
     ListMissing,
-    /// The owner's release lacks the call.
-    OwnerTooOld,
 }
 
 /// The words by which the message of `Error::Denied` states each reason. Programs match that variant with its one field, so the reason
 /// can get no field of its own.
-const DENIALS: [(Refusal, &str); 18] = [
+const DENIALS: [(Refusal, &str); 17] = [
     (Refusal::Removed, "this node was removed from the topic"),
     (Refusal::NotAdmitted, "no member has shown that this node is on the list"),
     (Refusal::ReadOnly, "this node is a reader, and may not publish"),
@@ -66,7 +64,6 @@ const DENIALS: [(Refusal, &str); 18] = [
     (Refusal::ListFull, "the list is full"),
     (Refusal::ListChanged, "the list has changed since the key was looked up"),
     (Refusal::ListMissing, "the log has messages but no access list"),
-    (Refusal::OwnerTooOld, "the owner runs an earlier release"),
 ];
 
 impl Refusal {
@@ -92,7 +89,6 @@ impl Refusal {
             Self::ListFull => "list_full",
             Self::ListChanged => "list_changed",
             Self::ListMissing => "list_missing",
-            Self::OwnerTooOld => "owner_too_old",
         }
     }
 

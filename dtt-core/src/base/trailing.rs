@@ -1,4 +1,4 @@
-//! Fields that a later release has appended to a record or a frame in postcard's encoding.
+//! Fields that were appended to a record or a frame in postcard's encoding.
 
 use serde::{Deserialize, Deserializer};
 

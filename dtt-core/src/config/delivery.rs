@@ -67,6 +67,6 @@ settings! {
     lend {
         /// The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one of these
         /// keepers has answered, and `sync` until one has stored this node's messages and values. Give such a keeper a lasting key.
-        keepers: Vec<EndpointId> = "none", since "0.1.7";
+        keepers: Vec<EndpointId> = "none";
     }
 }

@@ -88,7 +88,7 @@ settings! {
         /// Whether a leaf's log takes no messages of others until the program reads messages. A sensor then stores its
         /// own readings without downloading the topic's history. It needs `delivery.publish_only`, and has no effect
         /// without a log.
-        outbox: bool = "false", since "0.1.8";
+        outbox: bool = "false";
     }
     lend {
         /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals

@@ -7,7 +7,7 @@
 /// name: Type = "default as text" within LIMITS, since "0.2.0";
 /// ```
 ///
-/// An option without `within` has the limits of its type, one without `since` is there since 0.1.0. The comments of an option
+/// An option without `within` has the limits of its type, one without `since` is there since 0.1.12. The comments of an option
 /// are its documentation in every language; the default is added to them. The getters of `copy` options return the value, those
 /// of `lend` options a reference. `parts` are groups inside this group. `kept` fields change nothing and are no options: old
 /// programs set them. `builds Target = path` names what `build()` makes of the struct. A `copy` option that ends with `=> flag`
@@ -171,7 +171,7 @@ macro_rules! settings {
     };
     (@limits $type:ty) => { <$type as $crate::config::table::Setting>::LIMITS };
     (@limits $type:ty, $limits:expr) => { $limits };
-    (@since) => { "0.1.0" };
+    (@since) => { "0.1.12" };
     (@since $since:literal) => { $since };
 }
 pub(crate) use settings;
@@ -215,7 +215,7 @@ macro_rules! switched {
                 let scope = rows[0].scope;
                 let doc = concat!($($edoc),+);
                 let limits = $crate::config::table::Limits::None;
-                rows.insert(0, $crate::config::table::Row::new::<bool>(section, scope, $key, doc, "true", limits, "0.1.0"));
+                rows.insert(0, $crate::config::table::Row::new::<bool>(section, scope, $key, doc, "true", limits, "0.1.12"));
                 rows
             }
 

@@ -17,6 +17,6 @@ settings! {
         /// Up to 16 filters, such as `settings/pump-7`. A leaf then gets only the values that match one, and the keys
         /// that it writes. A filter in this list has no comma, and no space at either end. It needs
         /// `delivery.publish_only`.
-        keys: Vec<String> = "none", since "0.1.8";
+        keys: Vec<String> = "none";
     }
 }

@@ -15,7 +15,7 @@ use crate::{
 /// It fits into a connection's first congestion window.
 const BURST_BYTES: usize = 11_000;
 
-/// Request 9 for a message that does not exist, followed by bytes that every release ignores.
+/// Request 9 for a message that does not exist, followed by bytes that the responder ignores.
 struct Burst;
 
 impl ControlRequest for Burst {
@@ -24,7 +24,7 @@ impl ControlRequest for Burst {
     const POLICY: Policy = Policy { dials: false, ..Policy::DEFAULT };
 
     fn encode(&self) -> Option<Vec<u8>> {
-        let mut bytes = GetHave { author: [0; 32], session: 0, number: 0 }.encode()?;
+        let mut bytes = GetHave::NOTHING.encode()?;
         bytes.resize(BURST_BYTES, 0);
         Some(bytes)
     }

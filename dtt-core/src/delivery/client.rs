@@ -12,7 +12,6 @@ use tokio::sync::mpsc;
 
 use super::{
     bandwidth,
-    control::HasMessage,
     gate::Gate,
     history,
     payloads::inline::{self, Transfer},
@@ -24,7 +23,7 @@ use super::{
 use crate::{
     base::{
         congestion::Congestion,
-        ids::{PeerId, SessionId},
+        ids::SessionId,
         probe,
         ranges::Ranges,
         silence::{MIN_PROGRESS, unless_silent},
@@ -32,7 +31,7 @@ use crate::{
     },
     config::MAX_PAYLOAD,
     events::Subscribers,
-    peers::{Control, Handlers, Response, StreamError},
+    peers::{Control, Response, StreamError},
     stats::{Counter, Refusal},
     store::Begun,
     wire::v2::{
@@ -55,33 +54,19 @@ const BUSY_BYTES_PER_SECOND: u64 = 2000;
 
 /// What a task hands to the driver, in order.
 #[derive(Debug)]
-pub(crate) enum Fetched {
+pub(super) enum Fetched {
     Message(TaskId, Box<Verified>),
     End(TaskId, WantEnd),
-    /// A peer without Haves has sent all that it had.
-    Synced(TaskId),
-}
-
-/// The same tasks toward a peer of an earlier release. `compat` provides them.
-pub(crate) trait Fallback {
-    fn register_legacy(delivery: &Arc<Delivery>, handlers: &mut Handlers);
-
-    /// A payload has been pushed to a peer, or the peer has ended its download.
-    fn payload_taken(delivery: &Delivery, peer: &PeerId, payload: &Detached);
-
-    async fn watch_legacy(&self) -> Result<(), StreamError>;
-
-    async fn want_legacy(&self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration) -> Result<(), StreamError>;
 }
 
 /// One task toward one peer.
-pub(crate) struct Client {
-    pub(crate) delivery: Arc<Delivery>,
-    pub(crate) control: Control,
+pub(super) struct Client {
+    pub(super) delivery: Arc<Delivery>,
+    pub(super) control: Control,
     pub(super) subscribers: Arc<Subscribers>,
-    pub(crate) peer: EndpointId,
-    pub(crate) task: TaskId,
-    pub(crate) fetched: mpsc::Sender<Fetched>,
+    pub(super) peer: EndpointId,
+    pub(super) task: TaskId,
+    pub(super) fetched: mpsc::Sender<Fetched>,
     /// The bytes of the responses to its Wants.
     pub(super) received: Arc<Counter>,
 }
@@ -119,7 +104,6 @@ impl Client {
         let is_replaced = || delivery.replica().is_replaced(*task);
         let mut response = control.call_unless_replaced(self.peer, watch, queue, timer.received(), is_replaced).await?;
 
-        let mut has_responded = false;
         loop {
             let frame = tokio::select! {
                 biased;
@@ -132,14 +116,7 @@ impl Client {
             };
             timer.reset();
 
-            let mut update = match frame {
-                // No earlier release is on a managed topic.
-                Err(error) if error.is_reset() && !has_responded && delivery.gate.authors.is_none() => {
-                    return Box::pin(self.watch_legacy()).await;
-                }
-                frame => frame?,
-            };
-            has_responded = true;
+            let mut update = frame?;
             if let Some((log, reading)) = clock.take() {
                 log.confirm_clock(reading);
             }
@@ -189,19 +166,15 @@ impl Client {
     }
 
     /// Fetches messages. The response may be silent for `limit`.
-    pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
-        let room = history::wait_for_room(&self.delivery, &self.subscribers, &sessions).await.filter(|_| !is_legacy);
+    pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration) {
+        let room = history::wait_for_room(&self.delivery, &self.subscribers, &sessions).await;
         let before = self.partials();
         let began = Instant::now();
         let connection = self.control.peers.connection_to(&self.peer).map(|it| it.connection.downgrade());
         let carried = || connection.as_ref().and_then(|it| it.upgrade()).map_or(0, |it| it.counters().received_bytes);
         let carried_before = carried();
 
-        let result = if is_legacy {
-            Box::pin(self.want_legacy(sessions, limit)).await
-        } else {
-            self.fetch(sessions, &before, limit, room).await
-        };
+        let result = self.fetch(sessions, &before, limit, room).await;
         if let Err(error) = &result {
             probe::reached("want_stalled");
             tracing::debug!(target: "dtt::topic", %error, "a fetch has failed");
@@ -251,7 +224,7 @@ impl Client {
         .await
     }
 
-    pub(crate) fn partials(&self) -> Vec<Begun> {
+    fn partials(&self) -> Vec<Begun> {
         let mut partials = self.delivery.payloads.partials();
         partials.retain(|partial| partial.pieces.parts() <= MAX_PARTIAL_RANGES);
         partials
@@ -283,8 +256,8 @@ impl Client {
 
     /// Passes a response through the gate. Until an empty frame, payloads of up to `max_inline` bytes follow their envelopes. A refused
     /// entry is skipped, and only an expected one renews the time `limit`. If the response `is_history`, it is
-    /// dropped when the subscribers have no room left: an earlier release ignores the limit of a Want, and several peers may be sending.
-    pub(crate) async fn read(
+    /// dropped when the subscribers have no room left: each Want has a limit, but several peers may be sending.
+    async fn read(
         &self,
         frames: BoxStream<'static, Result<Bytes, StreamError>>,
         mut max_inline: u64,
@@ -357,7 +330,6 @@ pub(crate) async fn confirms(
 ) -> Result<bool, StreamError> {
     let GetHave { author, session, number } = message;
     match control.call(peer, &message, None).await?.first().await {
-        Err(error) if error.is_reset() => HasMessage { author, session, number }.ask(control, peer).await,
         Err(StreamError::Ended) => Ok(false),
         frame => {
             let have = Have::from_bytes(&frame?).ok_or(StreamError::Malformed)?;

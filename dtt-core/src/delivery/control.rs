@@ -1,88 +1,26 @@
 //! The control requests of delivery.
 
-use futures_util::StreamExt;
-use iroh::EndpointId;
+use serde::{Deserialize, Serialize};
 
 use super::timers;
 use crate::{
-    base::ids::PeerId,
-    peers::{Control, ControlRequest, FrameRequest, Policy, StreamError},
+    peers::{FrameRequest, Policy},
     wire::v2::{
-        Detached, Question, Wanted,
-        replication::{AwaitStored, GetHave, GetVoided, Serial, Want, Watch},
+        Detached,
+        replication::{AwaitStored, Frame, GetHave, GetVoided, Serial, Want, Watch},
     },
 };
 
-/// Asks for messages by number or age.
-pub(crate) struct GetMessages(pub(crate) Wanted);
-
-impl ControlRequest for GetMessages {
-    const KIND: u8 = 0;
-    const NAME: &str = "messages";
-    const POLICY: Policy = Policy { max_frame: None, ..Policy::DEFAULT };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Question::Messages(self.0.clone()).to_bytes()
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let Question::Messages(body) = Question::from_bytes(bytes)? else { return None };
-        Some(Self(body))
-    }
-}
-
-impl GetMessages {
-    /// Succeeds if the peer is a member of the topic, of any release. A reset of another request does not tell that: an earlier release
-    /// resets what it does not know, and a node that has left the topic resets everything.
-    pub(crate) async fn check_membership(control: &Control, peer: EndpointId) -> Result<(), StreamError> {
-        control.call(peer, &Self(Wanted::default()), None).await?.next().await.transpose().map(drop)
-    }
-}
-
-/// Asks for the pieces of a payload.
+/// Asks for the pieces of a payload. Each follow-up has the numbers of wanted pieces, 4 bytes each (little-endian).
+#[derive(PartialEq, Serialize, Deserialize)]
 pub(crate) struct GetPayload(pub(crate) Detached);
 
-impl ControlRequest for GetPayload {
+impl Frame for GetPayload {}
+
+impl FrameRequest for GetPayload {
     const KIND: u8 = 1;
     const NAME: &str = "payload";
     const POLICY: Policy = Policy { probes: true, ..Policy::BULK };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Question::Payload(self.0).to_bytes()
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let Question::Payload(body) = Question::from_bytes(bytes)? else { return None };
-        Some(Self(body))
-    }
-}
-
-/// Asks whether a member has a message.
-pub(crate) struct HasMessage {
-    pub(crate) author: PeerId,
-    pub(crate) session: u64,
-    pub(crate) number: u64,
-}
-
-impl ControlRequest for HasMessage {
-    const KIND: u8 = 5;
-    const NAME: &str = "has";
-    const POLICY: Policy = Policy { max_frame: Some(1), keeps_connection: true, ..Policy::DEFAULT };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Question::Has { author: self.author, session: self.session, number: self.number }.to_bytes()
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let Question::Has { author, session, number } = Question::from_bytes(bytes)? else { return None };
-        Some(Self { author, session, number })
-    }
-}
-
-impl HasMessage {
-    pub(crate) async fn ask(&self, control: &Control, peer: EndpointId) -> Result<bool, StreamError> {
-        Ok(control.call(peer, self, None).await?.first().await?[..] == [1])
-    }
 }
 
 /// The greatest `max_message_size`.

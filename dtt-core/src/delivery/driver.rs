@@ -354,8 +354,8 @@ impl DeliveryDriver {
                 }
             }
             Action::Search(event) => self.search_events.push(event),
-            Action::Want { task, sessions, timeout, is_legacy } => {
-                self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout, is_legacy).boxed())
+            Action::Want { task, sessions, timeout } => {
+                self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout).boxed())
             }
             Action::AwaitStored { task, id, number } => {
                 self.spawn(task, Duration::ZERO, |client| client.await_stored(AwaitStored { id, number }).boxed())
@@ -431,9 +431,6 @@ impl DeliveryDriver {
                 return Some(envelope);
             }
             Fetched::End(task, end) => self.apply(|replica| replica.want_ended(task, end)),
-            Fetched::Synced(task) => {
-                self.apply(|replica| replica.update(task, false, crate::wire::v2::replication::Update::Synced(None)))
-            }
         }
         None
     }

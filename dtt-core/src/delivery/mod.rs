@@ -13,7 +13,7 @@ mod calls;
 #[cfg(feature = "net")]
 mod client;
 #[cfg(feature = "net")]
-mod control;
+pub(crate) mod control;
 #[cfg(feature = "net")]
 mod cursor;
 #[cfg(feature = "net")]
@@ -48,14 +48,13 @@ mod voided;
 
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    client::{Client, Fallback, Fetched, confirms},
-    control::{GetMessages, HasMessage, WATCH_POLICY},
+    client::confirms,
+    control::WATCH_POLICY,
     cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
     gate::{Authors, Gate, Standing},
     history::load_history,
     joint_calls::Accepted,
-    payloads::inline,
     publisher::Publisher,
     replica::{Purpose, SearchEvent},
     response_timer::ResponseTimer,

@@ -15,7 +15,6 @@ use iroh_gossip::proto::Scope;
 
 use super::{
     batching::Batcher,
-    client::{Client, Fallback},
     gate::Gate,
     joint_calls::{Accepted, Gathered, JointCall, JointCalls},
     replica::Replica,
@@ -147,7 +146,7 @@ impl Publisher {
                     let delivery = self.delivery.clone();
                     let on_push = move |to: EndpointId| {
                         delivery.payloads.served.add(1);
-                        Client::payload_taken(&delivery, to.as_bytes(), &payload);
+                        delivery.payload_taken(to.as_bytes(), &payload);
                     };
                     permit.push(&message, &content, Box::new(on_push));
                 }

@@ -10,7 +10,6 @@ use futures_util::{
 use iroh::EndpointId;
 
 use super::{
-    client::{Client, Fallback},
     control::GetPayload,
     payloads::inline,
     replica::{Responder, Step, TaskId},
@@ -50,12 +49,11 @@ impl Delivery {
             this.payload(*peer.as_bytes(), payload, more).flatten_stream()
         });
         handlers.register(self, |this, peer, GetVoided { author }, _| this.voided(peer, author));
-        Client::register_legacy(self, handlers);
     }
 
     fn watch(self: Arc<Self>, peer: EndpointId, watch: Watch, follow_up: FollowUp) -> ResponseBody {
         let peer = *peer.as_bytes();
-        // An end without a frame, since a reset would say that this release does not know the request.
+        // An end without a frame, since a node of 0.1.12 takes a reset to mean that this node knows no watches.
         if !self.may_send(peer, REQUEST_COST) {
             return stream::empty().boxed();
         }
@@ -89,7 +87,7 @@ impl Delivery {
     }
 
     /// Reads messages for a peer, within its limits: those in the log or the backlog as `frames` has them, and the envelopes that only memory has.
-    pub(crate) fn read(
+    fn read(
         self: Arc<Self>,
         peer: PeerId,
         mut wanted: BTreeMap<SessionId, Ranges>,
@@ -131,7 +129,7 @@ impl Delivery {
     }
 
     /// This node's Have that confirms a message. A log writes the message and reads it back first.
-    pub(crate) async fn confirming(&self, GetHave { author, session, number }: GetHave) -> Option<Have> {
+    async fn confirming(&self, GetHave { author, session, number }: GetHave) -> Option<Have> {
         for id in [true, false].map(|signed| SessionId { author, session, signed }) {
             if let Some(log) = &self.log
                 && !log.reader().holds(id, number).await
@@ -175,11 +173,17 @@ impl Delivery {
         let allows = move |bytes| this.may_send(peer, bytes);
         let this = self.clone();
         let end = stream::poll_fn(move |_| {
-            Client::payload_taken(&this, &peer, &payload);
+            this.payload_taken(&peer, &payload);
             Poll::Ready(None)
         });
         let frames = self.payloads.serve(payload, peer, more.chain(end).boxed(), allows).await;
         frames.inspect(move |frame| self.update(|replica| replica.note_download(&peer, frame.len()))).boxed()
+    }
+
+    /// A payload has been pushed to a peer, or the peer has ended its download.
+    pub(super) fn payload_taken(&self, peer: &PeerId, payload: &Detached) {
+        self.update(|replica| replica.payload_taken(peer, payload));
+        self.acknowledged.notify_waiters();
     }
 }
 

@@ -48,7 +48,7 @@ impl Delivery {
         }
     }
 
-    /// A manifest has grown. An earlier release does not tell its watchers again what it holds.
+    /// A manifest has grown. This node has discarded the offers of the messages that it adds, so it asks for them again.
     pub(crate) fn manifest_amended(&self) {
         self.update(Replica::reconcile_again);
     }

@@ -1,4 +1,4 @@
-//! What discovery needs of a topic's keys. `v2_keys.rs` and `compat/v1` provide it.
+//! What discovery needs of a topic's keys. `v2_keys.rs` and `topic_tracker/v1` provide it.
 
 use std::{any::Any, fmt::Debug, ops::RangeInclusive, sync::Arc};
 

@@ -18,26 +18,20 @@ use crate::{
 /// The first byte of PlumTree's messages.
 const PLUMTREE_TAG: u8 = 1;
 
-/// The bytes that state a role. Versions 0.1.0-5 and 0.1.6 read only the first one, and only in a join. Version 0.1.7 reads two, and those before 0.1.0-5 none.
-const ROLES: [(&[u8], Role); 6] = [
-    (&[0, 0, 1], Role::Keeper),
-    (&[0, 0, 0], Role::Member),
-    (&[0, 0], Role::EarlierMember),
-    (&[1, 0], Role::Leaf),
-    (&[1, 1], Role::ReadingLeaf),
-    (&[1], Role::EarlierLeaf),
-];
+/// The bytes that state a role.
+const ROLES: [(&[u8], Role); 4] =
+    [(&[0, 0, 1], Role::Keeper), (&[0, 0, 0], Role::Member), (&[1, 0], Role::Leaf), (&[1, 1], Role::ReadingLeaf)];
 
 const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
 
 #[derive(Debug)]
 pub(crate) enum Message {
-    /// HyParView's.
+    /// HyParView's. Most of them state no role, and in protocol version 1 none does.
     Membership(topic::Message<EndpointId>),
     /// One of HyParView's, followed by its sender's role.
     WithRole(topic::Message<EndpointId>, Role),
     Tree(plumtree::Message),
-    /// It follows an empty announcement, which is all that earlier releases read.
+    /// It follows an empty announcement, so that its frame is one of PlumTree's.
     Epoch(Epoch),
 }
 

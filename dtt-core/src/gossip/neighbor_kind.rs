@@ -9,8 +9,6 @@ pub(crate) enum NeighborKind {
     Member,
     /// It has taken this node as its leaf.
     Host,
-    /// A host of 0.1.7. It delays presence records for a leaf that subscribes late.
-    EarlierHost,
     /// A leaf that takes no messages.
     Leaf,
     ReadingLeaf,
@@ -18,7 +16,7 @@ pub(crate) enum NeighborKind {
 
 impl NeighborKind {
     pub(crate) fn is_host(self) -> bool {
-        matches!(self, Self::Host | Self::EarlierHost)
+        self == Self::Host
     }
 
     pub(crate) fn is_leaf(self) -> bool {

@@ -131,7 +131,7 @@ settings! {
         neighbors: usize = "5" within NEIGHBORS;
         /// Whether a settled direct connection stays on its path until either end gets a new address. Otherwise hole punching is
         /// repeated each minute, which multiplies the idle traffic with IPv6. Both ends need the option.
-        pin_paths: bool = "true", since "0.1.11";
+        pin_paths: bool = "true";
     }
     lend {
         /// Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none

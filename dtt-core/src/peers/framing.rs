@@ -69,13 +69,6 @@ pub(crate) enum StreamError {
     Refused(&'static str),
 }
 
-impl StreamError {
-    /// A peer resets a request that its release does not know.
-    pub(crate) fn is_reset(&self) -> bool {
-        matches!(self, Self::Read(error) if error.kind() == std::io::ErrorKind::ConnectionReset)
-    }
-}
-
 impl From<WriteError> for StreamError {
     fn from(error: WriteError) -> Self {
         match error {

@@ -1,7 +1,7 @@
 //! Moves everything between two nodes from one connection to another, without a loss.
 //!
 //! Closing a connection drops what is in flight, so both ends have to take part. The dialer of the old connection dials the new one with
-//! [`REPLACEMENT_ALPN`](crate::transport::REPLACEMENT_ALPN), which earlier releases refuse. The ends then exchange four frames on the
+//! [`REPLACEMENT_ALPN`](crate::transport::REPLACEMENT_ALPN), which a node without `pin_paths` refuses. The ends then exchange four frames on the
 //! first stream of the new connection:
 //!
 //! 1. The dialer names the old connection. Until here, either end may give up, and nothing has changed.

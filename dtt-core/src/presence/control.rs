@@ -1,15 +1,21 @@
 //! The control request of presence.
 
+use serde::{Deserialize, Serialize};
+
 use super::timers;
 use crate::{
-    peers::{ControlRequest, Policy},
-    wire::v2::{Card as PresenceRecord, Question},
+    peers::{FrameRequest, Policy},
+    wire::v2::{Card as PresenceRecord, replication::Frame},
 };
 
-/// Subscribes to a neighbor's presence records for this many milliseconds.
+/// Subscribes to a neighbor's presence records for this many milliseconds. Each follow-up has a new number of milliseconds from then on,
+/// in 8 bytes (little-endian).
+#[derive(PartialEq, Serialize, Deserialize)]
 pub(crate) struct WatchMembers(pub(crate) u64);
 
-impl ControlRequest for WatchMembers {
+impl Frame for WatchMembers {}
+
+impl FrameRequest for WatchMembers {
     const KIND: u8 = 3;
     const NAME: &str = "members";
     const POLICY: Policy = Policy {
@@ -19,13 +25,4 @@ impl ControlRequest for WatchMembers {
         is_subscription: true,
         ..Policy::DEFAULT
     };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Question::Members(self.0).to_bytes()
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let Question::Members(body) = Question::from_bytes(bytes)? else { return None };
-        Some(Self(body))
-    }
 }

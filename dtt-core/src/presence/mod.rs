@@ -5,7 +5,7 @@
 #[cfg(feature = "net")]
 mod changes;
 #[cfg(feature = "net")]
-mod control;
+pub(crate) mod control;
 #[cfg(feature = "net")]
 mod driver;
 #[cfg(feature = "net")]

@@ -12,7 +12,7 @@ use crate::base::backoff::Backoff;
 pub(super) const LEASE: Duration = Duration::from_secs(600);
 /// Smaller extensions are not passed on to the neighbors.
 pub(super) const MIN_LEASE_EXTENSION: Duration = Duration::from_secs(200);
-/// The pause before a neighbor is asked again, at first and at most. A release without presence never answers.
+/// The pause before a neighbor is asked again, at first and at most.
 pub(super) const RESUBSCRIBE_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
 /// A stable topic sends no records. The client renews or ends its subscription before this.
 pub(super) const RECORD_TIMEOUT: Duration = Duration::from_secs(3600);

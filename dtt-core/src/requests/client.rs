@@ -15,12 +15,11 @@ use crate::{
         connection::{Connection, SendStream},
         time::timeout,
     },
-    delivery::{GetMessages, HasMessage},
     peers::{Control, ControlRequest, Established, Frames, MAX_FRAME, Peers, StreamAuth, StreamError, tunneling},
-    wire::v2::{Reply, Wanted},
+    wire::v2::{Reply, replication::GetHave},
 };
 
-/// Releases up to 0.1.11 allow 30 s for each frame of a request, which a large frame exceeds on a slow link.
+/// The content of a request goes out in frames of this size.
 const BODY_FRAME: usize = MAX_FRAME / 16;
 
 /// Why there is no response.
@@ -30,8 +29,6 @@ pub(crate) enum Failure {
     Unreachable,
     /// The other node is no member of the topic.
     NotMember,
-    /// The other node's version knows no requests.
-    Unsupported,
     /// The connection or the topic ended before the response had come.
     Lost,
     /// The member responded with an error.
@@ -104,21 +101,12 @@ pub(crate) async fn send_request(
         () = &mut is_dead => Err(Failure::Lost),
     };
     established.confirm();
-
-    match response {
-        Err(Failure::NotMember) => tokio::select! {
-            is_member = is_member(control, connection) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
-            () = is_dead => Err(Failure::NotMember),
-        },
-        other => other,
-    }
+    response
 }
 
 /// The peer may be dead, or about to close a connection that it does not use. An idempotent request detects both, or prevents the close.
 async fn keep_open(control: &Control, connection: &Connection) {
-    if let Ok((_send, mut frames)) =
-        control.open(connection, &HasMessage { author: [0; 32], session: 0, number: 0 }).await
-    {
+    if let Ok((_send, mut frames)) = control.open(connection, &GetHave::NOTHING).await {
         frames.next().await;
     }
 }
@@ -183,15 +171,4 @@ async fn read(peer: EndpointId, mut frames: Frames, max_size: usize) -> Result<B
         if response.is_empty() { response = frame } else { response.extend_from_slice(&frame) }
     }
     if response.len() == length { Ok(response.freeze()) } else { Err(Failure::Lost) }
-}
-
-/// Whether the other node answers a request that every version knows.
-async fn is_member(control: &Control, connection: &Connection) -> bool {
-    match control.open(connection, &GetMessages(Wanted::default())).await {
-        Ok((_send, mut frames)) => !matches!(frames.next().await, Some(Err(_))),
-        Err(error) => {
-            GetMessages::log_failure(connection.remote_id(), &error);
-            false
-        }
-    }
 }

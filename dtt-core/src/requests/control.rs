@@ -1,17 +1,21 @@
-//! The control request that carries a request of a program.
+//! The control requests that carry a request of a program, and that precede one.
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
-    peers::{ControlRequest, MAX_FRAME, Policy},
-    wire::v2::Question,
+    peers::{FrameRequest, MAX_FRAME, Policy},
+    wire::v2::replication::Frame,
 };
 
-/// A request of this many bytes, which follow in frames. Earlier releases allow few streams, so it waits for one as long as its caller
-/// does.
+/// A request of this many bytes, which follow in frames. It waits for a stream as long as its caller does.
+#[derive(PartialEq, Serialize, Deserialize)]
 pub(crate) struct Call(pub(crate) u64);
 
-impl ControlRequest for Call {
+impl Frame for Call {}
+
+impl FrameRequest for Call {
     const KIND: u8 = 2;
     const NAME: &str = "request";
     const POLICY: Policy = Policy {
@@ -22,13 +26,21 @@ impl ControlRequest for Call {
         has_side_effects: true,
         ..Policy::BULK
     };
+}
 
-    fn encode(&self) -> Option<Vec<u8>> {
-        Question::Request(self.0).to_bytes()
-    }
+/// A node of 0.1.12 sends this before a [`Call`] on an idle connection. Only a request that is served marks the connection as used, so
+/// without a handler the connection could close under the call. The bytes after the kind are ignored.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct KeepOpen;
 
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let Question::Request(body) = Question::from_bytes(bytes)? else { return None };
-        Some(Self(body))
-    }
+impl KeepOpen {
+    pub(super) const RESPONSE: &[u8] = &[0];
+}
+
+impl Frame for KeepOpen {}
+
+impl FrameRequest for KeepOpen {
+    const KIND: u8 = 5;
+    const NAME: &str = "keep open";
+    const POLICY: Policy = Policy { keeps_connection: true, ..Policy::DEFAULT };
 }

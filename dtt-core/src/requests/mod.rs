@@ -5,7 +5,7 @@
 
 mod balancer;
 pub(crate) mod client;
-mod control;
+pub(crate) mod control;
 mod handlers;
 mod server;
 mod timers;

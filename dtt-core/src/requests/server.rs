@@ -17,7 +17,11 @@ use iroh::EndpointId;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{control::Call, timers, window::Windows};
+use super::{
+    control::{Call, KeepOpen},
+    timers,
+    window::Windows,
+};
 use crate::{
     base::{
         error::{Error, Result},
@@ -219,6 +223,7 @@ impl RequestServer {
 
     pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
         handlers.register(self, Self::answer);
+        handlers.register(self, |_, _, KeepOpen, _| stream::iter([Bytes::from_static(KeepOpen::RESPONSE)]));
     }
 
     /// From now on, the requests come here. An earlier stream of them ends.

@@ -26,5 +26,3 @@ pub(super) const RETRY: Backoff = Backoff::doubling(Duration::from_millis(20), D
 pub(super) const EJECTION: Backoff = Backoff::doubling(Duration::from_secs(10), Duration::from_secs(300));
 /// How often a waiting call looks for new members and expired backoffs.
 pub(super) const POLL: Backoff = Backoff::doubling(Duration::from_millis(20), Duration::from_millis(250));
-/// Version 0.1.0-3 also resets a stream whose response has stalled, which takes at least this long.
-pub(super) const LATE_RESET: Duration = Duration::from_secs(10);

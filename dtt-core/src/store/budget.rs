@@ -2,7 +2,6 @@
 
 use std::{num::NonZeroUsize, time::Duration};
 
-use bytes::Bytes;
 use lru::LruCache;
 
 use crate::base::{ids::PeerId, token_bucket::TokenBucket};
@@ -42,14 +41,8 @@ impl Budget {
     }
 
     /// Refills every bucket by what a running total of bytes has grown.
-    #[cfg(feature = "net")]
     pub(crate) fn credit(&mut self, total: u64) {
         self.credit = self.credit.max(Duration::from_secs_f64(total as f64 / self.per_second));
-    }
-
-    /// Drops the messages of a response that exceed the peer's limit.
-    pub(crate) fn limit(&mut self, now: Duration, peer: PeerId, response: &mut Vec<Bytes>) {
-        response.retain(|message| self.may_get(now, peer, message.len()));
     }
 }
 
@@ -59,13 +52,9 @@ mod tests {
 
     #[test]
     fn a_member_gets_the_whole_log_at_once_and_not_again_and_again() {
-        let (log, message) = (64 << 20, Bytes::from(vec![7; 1 << 20]));
-        let mut budget = Budget::new(0, log);
-        let mut get = |second: u64| {
-            let mut response = vec![message.clone(); log / message.len()];
-            budget.limit(Duration::from_secs(second), [2; 32], &mut response);
-            response.len()
-        };
+        let mut budget = Budget::new(0, 64 << 20);
+        let mut get =
+            |second: u64| (0..64).filter(|_| budget.may_get(Duration::from_secs(second), [2; 32], 1 << 20)).count();
         assert_eq!(get(0), 64);
         let later: usize = (1..=100).map(get).sum();
         assert!((40..=60).contains(&later), "half a megabyte a second: {later} MiB");

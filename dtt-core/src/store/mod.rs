@@ -1,5 +1,6 @@
 //! A topic's messages: the recent ones in `memory`, and those of its `log`, which keeps them in `files`.
 
+#[cfg(feature = "net")]
 mod budget;
 #[cfg(feature = "net")]
 mod files;
@@ -13,6 +14,7 @@ pub mod proto;
 #[cfg(feature = "net")]
 mod timers;
 
+#[cfg(feature = "net")]
 pub(crate) use self::budget::{Budget, REQUEST_COST};
 #[cfg(any(all(test, feature = "net"), feature = "simulation", feature = "fuzzing"))]
 pub(crate) use self::memory::log_index::{Coverage, IndexChanges};
@@ -29,7 +31,7 @@ pub(crate) use self::{
     files::disk,
     log::{Batch, CloseGuard, Damaged, Log, LogReader, Serving, Status, backup, check, copy_into},
     memory::entry::Entry,
-    proto::{Begun, Day, Has, from_frame, to_frames},
+    proto::Begun,
 };
 #[cfg(feature = "net")]
 pub use self::{files::limits::saved_log_limits, log::LogCheck};

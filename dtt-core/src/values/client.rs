@@ -43,7 +43,7 @@ impl Client {
         let Some(watch) = self.values.update(|machine| machine.begin_watch(self.link)) else { return };
         let Err(error) = self.follow(peer, watch).await;
         tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a watch of values has ended");
-        self.values.update(|machine| machine.watch_ended(self.link, error.is_reset()));
+        self.values.update(|machine| machine.watch_ended(self.link));
     }
 
     async fn follow(&self, peer: EndpointId, watch: WatchValues) -> Result<Infallible, StreamError> {

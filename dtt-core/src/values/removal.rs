@@ -74,8 +74,6 @@ impl Values {
             let records = match frame.map(|frame| Update::from_bytes(&frame)) {
                 Ok(Some(Update::Records(records))) => decode(records)?,
                 Ok(_) => return Err(StreamError::Malformed),
-                // An earlier release has no values.
-                Err(error) if error.is_reset() => return Ok(()),
                 Err(error) => return Err(error),
             };
 

@@ -292,7 +292,6 @@ impl Values {
                 let problem = format!("the table has {bytes} bytes, and other members have more than fits into twice");
                 Err(Error::TableFull(format!("{problem} the limit of {limit} bytes")))
             }
-            Answer::Unsupported => Err(unsupported()),
             Answer::Done | Answer::Stranded => {
                 self.has_caught_up.store(self.read(|machine| *machine.interest() == Interest::All), Ordering::SeqCst);
                 Ok(())
@@ -339,15 +338,12 @@ impl Values {
             let _permit = self.lookups.acquire().await;
             self.ask_sources(Some(key), Purpose::Write).await
         };
-        let (answer, outcome) = tokio::select! {
+        let (_, outcome) = tokio::select! {
             biased;
             () = needless => return Ok(()),
             answered = lookup => answered,
         };
 
-        if answer == Answer::Unsupported {
-            return Err(unsupported());
-        }
         self.has_caught_up.fetch_or(outcome == SyncOutcome::Complete && self.role != Role::Passive, Ordering::SeqCst);
         Ok(())
     }
@@ -495,10 +491,6 @@ fn present(machine: &Machine, filter: &Filter) -> Vec<Record> {
         return machine.get(&hash_key(key)).filter(is_present).cloned().into_iter().collect();
     }
     machine.records().filter(|record| is_present(record) && filter.matches(record.key())).cloned().collect()
-}
-
-fn unsupported() -> Error {
-    Error::Unsupported("the reachable members are of earlier releases, which have no values")
 }
 
 /// Ends a call when its caller stops waiting.

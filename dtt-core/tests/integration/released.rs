@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use bytes::Bytes;
-use dtt_core::wire::v2::{Part, Question};
+use dtt_core::wire::v2::Part;
 
 fn data(file: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/0.1.0-2/data").join(file);
@@ -15,25 +15,15 @@ fn bytes(hex: &str) -> Vec<u8> {
 }
 
 #[test]
-fn frames_of_questions_and_answers() {
+fn frames_of_a_payload() {
     let frames = data("frames.txt");
     let mut count = 0;
-    for line in frames.lines() {
-        let [kind, hex, shown] = line.splitn(3, ' ').collect::<Vec<_>>().try_into().expect("three words");
-        let written = bytes(hex);
-        let (read, again) = match kind {
-            "question" => {
-                let question = Question::from_bytes(&written).expect(shown);
-                (format!("{question:?}"), question.to_bytes().unwrap())
-            }
-            "part" => {
-                let part = Part::from_bytes(&Bytes::from(written.clone())).expect(shown);
-                (format!("{part:?}"), part.to_bytes().to_vec())
-            }
-            _ => panic!("{kind} is not known"),
-        };
-        assert_eq!((read.as_str(), again), (shown, written));
+    for line in frames.lines().filter_map(|line| line.strip_prefix("part ")) {
+        let (hex, shown) = line.split_once(' ').expect("two words");
+        let written = Bytes::from(bytes(hex));
+        let part = Part::from_bytes(&written).expect(shown);
+        assert_eq!((format!("{part:?}").as_str(), part.to_bytes()), (shown, written));
         count += 1;
     }
-    assert_eq!(count, 5);
+    assert_eq!(count, 2);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dtt_core::{
     DeliveryScope, Dht, Event, Events, JoinOptions, Message, Node, Protocol, RotationHandle, SecretRotation, Testnet,
     Ticket, Topic,
-    wire::v2::{Author, Detached, Part, Period, Question, Root, TopicKeys},
+    wire::v2::{Author, Detached, Part, Period, Root, TopicKeys},
 };
 use ed25519_dalek::SigningKey;
 use iroh::{
@@ -279,12 +279,16 @@ async fn frame(stream: &mut RecvStream) -> Option<Vec<u8>> {
     Some(frame)
 }
 
+const GET_PAYLOAD: u8 = 1;
+
 /// Answers a question about a payload. It has the right hashes of some, claims to have every piece, and sends noise. About
 /// others it says nothing, or nonsense.
 async fn lie(known: &[(Detached, Vec<u8>)], mut send: SendStream, mut receive: RecvStream) -> Option<()> {
     let framed = |content: &[u8]| [&(content.len() as u32).to_be_bytes(), content].concat();
     frame(&mut receive).await?;
-    let Question::Payload(wanted) = Question::from_bytes(&frame(&mut receive).await?)? else { return None };
+    let (GET_PAYLOAD, wanted) = postcard::from_bytes::<(u8, Detached)>(&frame(&mut receive).await?).ok()? else {
+        return None;
+    };
     let answer = match known.iter().find(|(payload, _)| payload.root == wanted.root) {
         Some((payload, hashes)) => {
             let offers = Part::Offers((0..payload.pieces() as u32).collect()).to_bytes();

@@ -136,10 +136,10 @@ impl Faulty {
                 digest: Some(0),
                 own_end: Some((absurd(), absurd())),
                 only_authors: None,
-                has_other_host: false,
+                first_reserved: false,
                 wants_downloads: false,
                 has_earlier_ids: false,
-                wants_storing: false,
+                second_reserved: false,
                 serial: None,
                 wants_routes: false,
                 ack_mode: Default::default(),
@@ -158,7 +158,7 @@ impl Faulty {
     fn record(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
         let mut card = self.tells(RECORD, 0.5).then(|| Card::from_bytes(&self.topic, frame))??;
         if card.member == self.key.verifying_key().to_bytes() {
-            card.lost = Some(card.neighbors.iter().map(|victim| (*victim, u64::MAX, u64::MAX)).collect());
+            card.lost = card.neighbors.iter().map(|victim| (*victim, u64::MAX, u64::MAX)).collect();
         } else {
             (card.nick, card.number) = ("forged".into(), absurd());
             card.session = card.session.max(absurd());

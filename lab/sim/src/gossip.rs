@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dtt_core::lab::{
+    hyparview::Swarm,
     plumtree::{self, Plumtree},
-    swarm::Swarm,
 };
 use iroh_gossip::proto::{
     Command, Config, Event, PeerData,

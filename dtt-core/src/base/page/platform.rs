@@ -65,7 +65,6 @@ pub(crate) fn http(url: String, body: Option<Vec<u8>>) -> impl Future<Output = R
         let header = |name| response.headers().get(name).and_then(|it| it.to_str().ok()).unwrap_or_default().to_owned();
         let status = response.status();
         let kind = header("content-type");
-        let caching = header("cache-control");
         let body = response.bytes().await.or(Err("its response broke off"))?;
 
         if !status.is_success() {
@@ -75,8 +74,8 @@ pub(crate) fn http(url: String, body: Option<Vec<u8>>) -> impl Future<Output = R
             return Err(format!("it answers {status}{text}"));
         }
 
-        // Many web servers answer any path with a page or with nothing. Version 0.1.0-5's gateway names no type for an empty body.
-        if kind == "application/octet-stream" || (kind.is_empty() && caching == "no-store") {
+        // Many web servers answer any path with a page or with nothing.
+        if kind == "application/octet-stream" {
             return Ok(body);
         }
         let kind = if kind.is_empty() { "no content type".into() } else { super::error::shown(&kind) };

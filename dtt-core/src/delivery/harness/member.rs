@@ -304,8 +304,8 @@ impl Member {
             for action in actions {
                 match action {
                     Action::Watch { task, is_neighbor } => self.open_watch(task, is_neighbor),
-                    Action::Want { task, sessions, timeout, .. } => self.open_want(task, sessions, timeout),
-                    // As a keeper of an earlier release would, so the replica turns to a watch.
+                    Action::Want { task, sessions, timeout } => self.open_want(task, sessions, timeout),
+                    // The keeper gives no answer, so the replica turns to a watch.
                     Action::AwaitStored { task, .. } => self.apply(|replica| replica.query_ended(task, None)),
                     Action::Cancel(number) => self.cancel_task(number),
                     Action::Request(task, request) => self.follow_up(task, request),

@@ -161,8 +161,6 @@ pub(crate) struct Demand {
     pub(crate) awaits_named_keepers: bool,
     /// A call waits for two keepers or more.
     pub(crate) adds_up_keepers: bool,
-    /// A neighbor passes no values on, so the links to the keepers stay open.
-    pub(crate) follows_keepers: bool,
     /// The peers that have asked to be watched.
     pub(crate) writers: BTreeSet<PeerId>,
 }
@@ -207,7 +205,6 @@ pub(crate) enum Action {
         task: TaskId,
         sessions: BTreeMap<SessionId, Ranges>,
         timeout: Duration,
-        is_legacy: bool,
     },
     /// Asks a keeper to say when it has stored a message of this node.
     AwaitStored {

@@ -297,7 +297,7 @@ impl Evidence<'_> {
             return !unsettled.is_empty();
         }
         // The peer waits for these numbers, and this node can still send them. A keeper wants even those that it has not heard of yet.
-        let wants_all = link.is_keeper() && !link.is_legacy() && !may_refuse;
+        let wants_all = link.is_keeper() && !may_refuse;
         let awaited = if wants_all { unsettled } else { unsettled.within(&Ranges::of(0, ack.end)) };
         !awaited.within(&logged.with(&self.index.store.memory.numbers(id))).is_empty()
     }

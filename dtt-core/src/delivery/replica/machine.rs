@@ -9,7 +9,6 @@ mod confirming;
 mod flow;
 mod keepers;
 mod leaves;
-mod legacy;
 mod linking;
 mod newest;
 mod receiving;
@@ -508,7 +507,7 @@ impl Replica {
         }
         link.fetch.want = Some(OpenWant { number: task.number, sessions: sessions.clone(), has_progress: false });
         let timeout = timers::WANT_TIMEOUT.delay(link.fetch.timeouts);
-        self.actions.push_back(Action::Want { task, sessions, timeout, is_legacy: link.is_legacy() });
+        self.actions.push_back(Action::Want { task, sessions, timeout });
     }
 
     fn cancel_want(&mut self, peer: &PeerId) {

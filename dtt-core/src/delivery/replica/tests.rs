@@ -197,7 +197,7 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
         let mut other = Member::new();
         other.second += seconds_away;
         let watch = other.watch;
-        other.apply(|replica| replica.hello(watch, hello.clone(), false));
+        other.apply(|replica| replica.hello(watch, hello.clone()));
         assert_eq!(other.events(), expected);
     }
 }
@@ -314,12 +314,12 @@ fn a_busy_author_that_waits_for_a_slow_neighbor_holds_no_other_author_up() {
             keeper: None,
             forgotten: None,
             sends_caught_up: false,
-            takes_ack_mode: false,
+            takes_ack_mode: true,
             reports_downloads: false,
             accepts_unsigned: false,
         },
     );
-    member.apply(|replica| replica.hello(watch, hello, false));
+    member.apply(|replica| replica.hello(watch, hello));
     member.wait(1);
     for number in 0..20 {
         member.receive_padded(busy, number, member.second, Arrival::Gossip, 1 << 20);
@@ -373,7 +373,7 @@ fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
             keeper: Some(Capacity::UNLIMITED),
             forgotten: None,
             sends_caught_up: false,
-            takes_ack_mode: false,
+            takes_ack_mode: true,
             reports_downloads: false,
             accepts_unsigned: false,
         };
@@ -404,7 +404,7 @@ fn a_peer_that_answers_again_after_an_outage_keeps_a_gap_open() {
             keeper: None,
             forgotten: None,
             sends_caught_up: false,
-            takes_ack_mode: false,
+            takes_ack_mode: true,
             reports_downloads: false,
             accepts_unsigned: false,
         },

@@ -1,4 +1,4 @@
-//! Spreads the swarm's [`Epoch`]. Leaves and earlier releases pass none on, so losing one of them begins no new one.
+//! Spreads the swarm's [`Epoch`]. Leaves pass none on, so losing a leaf begins no new one.
 
 use iroh::EndpointId;
 

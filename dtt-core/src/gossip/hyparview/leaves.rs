@@ -25,23 +25,19 @@ pub(crate) const MAX_LEAVES: usize = 2_000;
 /// After so many refusals in a row, a leaf waits for discovery's next attempt.
 const MAX_REFUSALS: usize = 16;
 
-/// What a node states of itself in a join, and in the answer to a leaf's join. A full member before 0.1.7 states nothing.
+/// What a node states of itself in a join, and in the answer to a leaf's join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     Member,
     /// A full member with a log.
     Keeper,
-    /// A full member of 0.1.7, with or without a log.
-    EarlierMember,
     Leaf,
     ReadingLeaf,
-    /// A leaf of 0.1.0-5 or 0.1.6. It takes every message, and understands no refusal.
-    EarlierLeaf,
 }
 
 impl Role {
     fn is_full_member(self) -> bool {
-        matches!(self, Self::Member | Self::Keeper | Self::EarlierMember)
+        matches!(self, Self::Member | Self::Keeper)
     }
 }
 
@@ -115,9 +111,9 @@ impl<P: PeerIdentity> Overlay<P> {
         &self.refusals
     }
 
-    /// Whether a neighbor may depend on this leaf for messages. Members of earlier releases take it for an ordinary neighbor.
+    /// Whether a neighbor may depend on this leaf for messages. Each neighbor in the active view takes it for an ordinary one.
     pub(crate) fn must_forward(&self) -> bool {
-        let reads = |it: &Attached| matches!(it.role, Role::ReadingLeaf | Role::EarlierLeaf);
+        let reads = |it: &Attached| it.role == Role::ReadingLeaf;
         let connects_leaves = || self.attached.len() >= 2 && self.attached.values().any(reads);
         self.is_leaf() && (!self.swarm.neighbors.is_empty() || connects_leaves())
     }
@@ -128,7 +124,7 @@ impl<P: PeerIdentity> Overlay<P> {
             return;
         }
         self.role = Some(role);
-        for peer in self.attached_with(|role| role != Role::EarlierLeaf) {
+        for peer in Vec::from_iter(self.attached.keys().copied()) {
             self.send_join(peer);
         }
     }
@@ -187,8 +183,6 @@ impl<P: PeerIdentity> Overlay<P> {
         match (SwarmMessage::decode(&message).filter(|_| is_outside), theirs) {
             // The full member becomes this leaf's host.
             (Some(SwarmMessage::Join { .. }), _) if self.is_leaf() && theirs.is_full_member() => self.send_join(from),
-            // A leaf of an earlier release is not refused. Without room, the last arm treats its join as an ordinary one.
-            (Some(SwarmMessage::Join { data }), Role::EarlierLeaf) if has_room => self.admit(from, theirs, data),
             (Some(SwarmMessage::Join { data }), Role::Leaf | Role::ReadingLeaf) => {
                 if has_room && self.takes_leaves() {
                     self.admit(from, theirs, data);
@@ -334,9 +328,8 @@ impl<P: PeerIdentity> Overlay<P> {
         let before = self.attached.insert(peer, Attached { role, data }).map(|it| it.role);
         let kind = match role {
             Role::Member | Role::Keeper => NeighborKind::Host,
-            Role::EarlierMember => NeighborKind::EarlierHost,
             Role::Leaf => NeighborKind::Leaf,
-            Role::ReadingLeaf | Role::EarlierLeaf => NeighborKind::ReadingLeaf,
+            Role::ReadingLeaf => NeighborKind::ReadingLeaf,
         };
         if before != Some(role) {
             self.outputs.push(Output::Kind(peer, kind));
@@ -407,14 +400,14 @@ mod tests {
     }
 
     #[test]
-    fn a_full_host_refuses_a_leaf_and_takes_a_released_one_into_its_active_view() {
+    fn a_full_host_refuses_a_leaf_until_another_one_has_left() {
         let mut host = Overlay::new(Swarm::new(0, PeerData::default(), Config::default(), [0; 32]), Some(Role::Member));
-        assert_eq!(join(&mut host, 1, Role::EarlierLeaf), Some(NeighborKind::ReadingLeaf));
+        assert_eq!(join(&mut host, 1, Role::ReadingLeaf), Some(NeighborKind::ReadingLeaf));
         for peer in 2..=2000 {
             assert_eq!(join(&mut host, peer, Role::Leaf), Some(NeighborKind::Leaf));
         }
         assert_eq!(join(&mut host, 2001, Role::Leaf), None);
-        assert_eq!(join(&mut host, 2002, Role::EarlierLeaf), Some(NeighborKind::Member));
+        assert_eq!(join(&mut host, 2002, Role::Member), Some(NeighborKind::Member));
         assert_eq!(join(&mut host, 2, Role::ReadingLeaf), Some(NeighborKind::ReadingLeaf));
         host.handle(InEvent::PeerDisconnected(3), Instant::now());
         assert_eq!(join(&mut host, 2001, Role::Leaf), Some(NeighborKind::Leaf));

@@ -20,7 +20,7 @@ pub enum Message {
     Prune,
     /// Asks for an announced message, and for all further ones of its tree. The number is its round.
     Graft(Option<Id>, u16),
-    /// Announces messages, each with its round. An empty list asks for [`Message::Capabilities`], and older nodes ignore it.
+    /// Announces messages, each with its round. An empty list asks for [`Message::Capabilities`]. No payload is pushed before that.
     IHave(Vec<(Id, u16)>),
     /// The sender keeps a tree for each author, and takes pushed payloads of up to this many bytes.
     Capabilities(u32),

@@ -17,27 +17,26 @@ use crate::{
     node::Node,
     peers::{Frames, StreamAuth, framed, frames},
     transport::transport_config,
-    wire::v2::{Period, Question, Ticket, TopicKeys, Wanted},
+    wire::v2::{Period, Ticket, TopicKeys},
 };
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// One request of each kind. In postcard, a zero is also false, none and an empty list.
 pub(super) fn requests() -> Vec<Vec<u8>> {
-    let questions = [Question::Messages(Wanted::default()), Question::Members(600_000)];
-    let mut requests = Vec::from_iter(questions.map(|question| question.to_bytes().unwrap()));
+    // Presence is wanted for 600,000 ms.
+    let mut requests = vec![vec![3, 0xC0, 0xCF, 0x24]];
 
     let sizes = [
         (1, 33),
         (2, 1),
-        (4, 1),
         (5, 34),
-        (7, 9),
-        (8, 3),
+        (7, 15),
+        (8, 4),
         (9, 34),
         (10, 1),
         (11, 32),
-        (12, 3),
+        (12, 4),
         (13, 32),
         (14, 35),
         (16, 32),

@@ -8,16 +8,13 @@ use iroh::EndpointId;
 
 use crate::{
     peers::{framing::StreamError, timers},
-    wire::v2::{
-        Question,
-        replication::{Frame, Serial},
-    },
+    wire::v2::replication::{Frame, Serial},
 };
 
 /// The largest frame of bulk data. The hashes of all pieces of a payload fit into one.
 pub(crate) const MAX_FRAME: usize = 1 << 18;
 /// The largest encoded request.
-pub(super) const MAX_REQUEST: usize = Question::MAX_BYTES;
+pub(super) const MAX_REQUEST: usize = 16 * 1024;
 
 /// The frames that a client sends after its request. `None` if the stream fails. Their end says that it needs no more.
 pub(crate) type FollowUp = BoxStream<'static, Option<Bytes>>;

@@ -99,7 +99,7 @@ impl OpenRequests {
     /// Runs the handler of a request that replaces earlier ones.
     ///
     /// Packet loss or the scheduler can delay a request past its replacement. Such a request gets an empty response.
-    /// Releases up to 0.1.10 send no serial number, so only the order of their streams shows which request is late.
+    /// A serial number orders only the requests of one run, and only while the newer one is open, so the order of the streams counts too.
     fn run_if_newest(
         &self,
         kind: u8,
@@ -153,7 +153,7 @@ impl Responder {
         let mut response =
             if policy.replaces_earlier { open.run_if_newest(handler.kind, stream_number, run)? } else { run()? };
         if policy.is_subscription {
-            // An end, since a reset would say that this release does not know the request.
+            // An end, since a node of 0.1.12 takes a reset to mean that this node does not know the request.
             response = response.take_until(self.expiry(topic.auth.number())).boxed();
             response = response.take_until(self.established.replaced()).boxed();
         }
@@ -183,7 +183,7 @@ impl Responder {
 
     /// Waits until the peer has no valid proof for a topic. It polls, because the wall clock may jump.
     ///
-    /// A later stream's proof counts too, since 0.1.0-3 would subscribe to presence again only after minutes.
+    /// A later stream's proof counts too, so that the peer need not subscribe again.
     fn expiry(&self, auth: u64) -> impl Future<Output = ()> + use<> {
         let find_topic = self.find_topic.clone();
         let proofs = self.proofs.clone();

@@ -77,9 +77,6 @@ struct Entry {
     since: Duration,
     /// Whether its member may be running a session with a lower number, and has to see this record.
     is_disputed: bool,
-    /// Decoded from `bytes` when it is first needed.
-    #[cfg_attr(not(feature = "net"), allow(dead_code))]
-    serves: Option<Option<bool>>,
 }
 
 /// A member as it was last reported to the application.
@@ -97,8 +94,6 @@ pub struct Members {
     key: SigningKey,
     /// The draft of this node's next record.
     own: PresenceRecord,
-    /// Whether the application has set a request handler.
-    serves: bool,
     /// When it is published because of changed fields, and when because of changed neighbors.
     fields_due: Option<Duration>,
     neighbors_due: Option<Duration>,
@@ -140,17 +135,11 @@ pub struct Members {
 impl Members {
     /// A member that begins this session.
     pub fn new(topic: TopicId, key: SigningKey, session: u64) -> Self {
-        let own = PresenceRecord {
-            member: key.verifying_key().to_bytes(),
-            session,
-            lost: Some(Vec::new()),
-            ..PresenceRecord::default()
-        };
+        let own = PresenceRecord { member: key.verifying_key().to_bytes(), session, ..PresenceRecord::default() };
         Self {
             topic,
             key,
             own,
-            serves: false,
             fields_due: None,
             neighbors_due: None,
             published_further: Vec::new(),
@@ -360,7 +349,7 @@ impl Members {
         }
         self.readers.has_new(&record.member, from);
         self.recordless.remove(&record.member);
-        self.records.insert(record.member, Entry { record, bytes, since, is_disputed, serves: None });
+        self.records.insert(record.member, Entry { record, bytes, since, is_disputed });
         self.last_record_at = now;
         self.recompute_soon(now);
     }

@@ -55,8 +55,7 @@ impl Members {
         }
         self.neighbors_changed(now);
         self.readers.is_neighbor(peer, None);
-        let record =
-            self.records.get(peer).map(|entry| &entry.record).filter(|record| !record.left && record.lost.is_some());
+        let record = self.records.get(peer).map(|entry| &entry.record).filter(|record| !record.left);
         if let Some(record) = record.filter(|_| self.is_wanted(now)) {
             self.missing.insert(*peer, (now + timers::PROBE_TIMEOUT, record.session, record.number));
             self.outputs.push_back(Output::Ask(*peer, self.wanted - now));
@@ -70,10 +69,10 @@ impl Members {
     }
 
     /// The members that any record declares lost. A claim beyond a member's known signed record does not count, so its next record
-    /// refutes every claim. One about this node does, since earlier releases believe it until it is superseded.
+    /// refutes every claim. One about this node does, since a member that has the claimed record believes it until it is superseded.
     pub(super) fn lost(&self) -> Lost {
         let mut all = Lost::new();
-        for (id, session, number) in self.records.values().flat_map(|entry| entry.record.lost.iter().flatten()) {
+        for (id, session, number) in self.records.values().flat_map(|entry| &entry.record.lost) {
             let claim = (*session, *number);
             let is_known = self.records.get(id).is_some_and(|it| claim <= (it.record.session, it.record.number));
             let is_plausible_own = *id == self.own.member && *session <= MAX_CLAIMED_SESSION;
@@ -110,14 +109,14 @@ impl Members {
         self.own.number += 1;
         let record = std::sync::Arc::new(self.own.clone());
         self.published_further = self.own_further_neighbors().collect();
-        let bytes = record.sign_with(&self.topic, &self.key, Some(self.serves), &self.published_further);
+        let bytes = record.sign_with(&self.topic, &self.key, &self.published_further);
         self.spread(now, record, bytes, None);
     }
 
     /// Schedules a new record if the neighbors require one. Returns the time of the next check.
     pub(super) fn check_neighbor_list(&mut self, now: Duration, reached: &Reached, lost: &Lost) -> Option<Duration> {
         for (id, (_, session, number)) in self.missing.extract_if(.., |_, (until, ..)| *until <= now) {
-            let lost = self.own.lost.get_or_insert_default();
+            let lost = &mut self.own.lost;
             lost.retain(|(entry, ..)| *entry != id);
             lost.truncate(MAX_LOST - 1);
             lost.insert(0, (id, session, number));
@@ -131,9 +130,7 @@ impl Members {
         let current = self.records.get(&self.own.member)?.record.clone();
         let has_no_record =
             |id: &PeerId| self.recordless.get(id).is_some_and(|since| now >= *since + timers::RECORD_WAIT);
-        // Earlier versions use only the neighbor lists.
-        let goes_by_names = |record: &PresenceRecord| record.lost.is_none() || is_lost(lost, record);
-        let is_gone = |id: &PeerId| self.records.get(id).is_none_or(|entry| goes_by_names(&entry.record));
+        let is_gone = |id: &PeerId| self.records.get(id).is_none_or(|entry| is_lost(lost, &entry.record));
         let mut outdated = current.neighbors.iter().filter(|id| !self.own.neighbors.contains(id)).peekable();
         let is_outdated = outdated.peek().is_some();
         let mut new = self.own.neighbors.iter().filter(|id| !current.neighbors.contains(id));

@@ -5,19 +5,17 @@ use std::{sync::Arc, time::Duration};
 use super::Members;
 use crate::{presence::timers, wire::v2::Card as PresenceRecord};
 
-/// A member that may have a request handler.
+/// A member that has a request handler.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) record: Arc<PresenceRecord>,
-    /// False if its release does not say whether it has one.
-    pub(crate) is_advertised: bool,
     pub(crate) is_neighbor: bool,
 }
 
 impl Members {
     /// The application has set a request handler.
     pub(crate) fn advertise_handler(&mut self, now: Duration) {
-        if !std::mem::replace(&mut self.serves, true) && self.is_wanted(now) {
+        if !std::mem::replace(&mut self.own.serves, true) && self.is_wanted(now) {
             self.fields_due.get_or_insert(now + timers::PUBLISH_DELAY);
         }
     }
@@ -34,22 +32,15 @@ impl Members {
         now < self.wanted_since + timers::LIST_TIMEOUT && !self.is_complete(now)
     }
 
-    /// The other present members, sorted by id, without those that are known to have no handler.
-    pub(crate) fn servers(&mut self) -> Vec<Server> {
+    /// The other present members that have a handler, sorted by id.
+    pub(crate) fn servers(&self) -> Vec<Server> {
         // A neighbor is present without a check of reachability.
         let is_reached = |id| self.reached.members.contains(id) || self.neighbors.contains(id);
-        let present = self
-            .records
-            .iter_mut()
-            .filter(|(id, entry)| **id != self.own.member && !entry.record.left && is_reached(*id));
-        let servers = present.filter_map(|(id, entry)| {
-            let serves = *entry.serves.get_or_insert_with(|| PresenceRecord::serves(&entry.bytes));
-            (serves != Some(false)).then(|| Server {
-                record: entry.record.clone(),
-                is_advertised: serves.is_some(),
-                is_neighbor: self.neighbors.contains(id),
-            })
-        });
-        servers.collect()
+        let present =
+            self.records.iter().filter(|(id, entry)| **id != self.own.member && !entry.record.left && is_reached(*id));
+        let servers = present.filter(|(_, entry)| entry.record.serves);
+        servers
+            .map(|(id, entry)| Server { record: entry.record.clone(), is_neighbor: self.neighbors.contains(id) })
+            .collect()
     }
 }

@@ -23,7 +23,7 @@ struct Swarm {
     now: Duration,
     frames: usize,
     reported: BTreeMap<PeerId, Vec<Output>>,
-    /// Members whose version knows no records.
+    /// Members that exchange no records.
     old: BTreeSet<PeerId>,
 }
 
@@ -344,7 +344,7 @@ fn a_killed_member_is_gone_although_others_still_name_it() {
         swarm.reported
     );
     let names = |member: &Members| member.records[&member.own.member].record.neighbors.contains(&ids[7]);
-    assert!(!swarm.members.values().any(names), "earlier versions go by the names");
+    assert!(!swarm.members.values().any(names));
 }
 
 #[test]
@@ -356,18 +356,6 @@ fn who_is_there_is_not_lost_with_a_connection() {
     swarm.cut(ids[4], ids[5]);
     swarm.run(timers::PROBE_TIMEOUT + timers::UNREACHABLE_GRACE_PERIOD * 2);
     assert!(swarm.reported.is_empty(), "{:?}", swarm.reported);
-}
-
-#[test]
-fn an_earlier_version_is_named_as_long_as_it_is_a_neighbor() {
-    let (mut swarm, ids) = ring(12);
-    swarm.members.get_mut(&ids[5]).unwrap().own.lost = None;
-    swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
-    swarm.run(Duration::from_secs(4));
-    swarm.part(ids[4], ids[5]);
-    swarm.run(Duration::from_secs(1));
-    let member = &swarm.members[&ids[4]];
-    assert!(!member.records[&ids[4]].record.neighbors.contains(&ids[5]));
 }
 
 #[test]
@@ -406,7 +394,7 @@ fn a_claim_beyond_any_signed_record_removes_nobody() {
         swarm.run(Duration::from_secs(2));
         let before = swarm.members[&ids[3]].own.clone();
         let claims = vec![(ids[3], session, u64::MAX)];
-        swarm.members.get_mut(&ids[1]).unwrap().describe(swarm.now, |own| own.lost = Some(claims));
+        swarm.members.get_mut(&ids[1]).unwrap().describe(swarm.now, |own| own.lost = claims);
         swarm.run(timers::UNREACHABLE_GRACE_PERIOD * 3);
         assert_eq!(swarm.listed(&ids[0]).len(), 3);
         assert_eq!(swarm.members[&ids[3]].own, before, "it has nothing to refute");

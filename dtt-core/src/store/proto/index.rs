@@ -1,18 +1,16 @@
 //! The index of a log: for each session, what is held, what was reported missing, and what was trimmed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Day, Has, Ranges};
+use super::Ranges;
 use crate::base::{
     ids::SessionId,
     timeline::{Millis, Timeline},
     trailing,
 };
 
-/// Sessions are compared by the days on which they began.
-const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Tombstones of one session. Beyond that, the oldest are merged.
 const MAX_TOMBSTONES: usize = 32;
 
@@ -261,10 +259,6 @@ impl Session {
     }
 }
 
-fn day_of(session_id: &SessionId) -> u32 {
-    u32::try_from(session_id.session / DAY_MS).unwrap_or(u32::MAX)
-}
-
 impl Held {
     /// Records a message. Returns false if it is already stored, or was trimmed.
     pub fn insert(&mut self, session_id: &SessionId, number: u64) -> bool {
@@ -288,59 +282,4 @@ impl Held {
         let same_author = self.sessions.range(session_id..).take_while(|(other, _)| other.author == session_id.author);
         same_author.filter(|(other, _)| other.session > session_id.session && other.signed == session_id.signed)
     }
-
-    /// A digest of each day. Members whose digests are the same lack nothing of each other's sessions of that day.
-    pub fn days(&self) -> Vec<Day> {
-        let mut days = BTreeMap::<u32, u64>::new();
-        for has in self.seen(|_| true) {
-            *days.entry(day_of(&has.voice())).or_default() ^= digest(&has);
-        }
-        days.into_iter().map(|(day, sign)| Day { day, sign }).collect()
-    }
-
-    /// The days whose digests differ from a peer's.
-    pub fn differs(&self, theirs: &[Day]) -> Vec<u32> {
-        let theirs: BTreeMap<u32, u64> = theirs.iter().map(|day| (day.day, day.sign)).collect();
-        let differs = |day: &Day| theirs.get(&day.day) != Some(&day.sign);
-        self.days().into_iter().filter(differs).map(|day| day.day).collect()
-    }
-
-    /// Summaries of the sessions that began on these days. Duplicate days are ignored.
-    pub fn of_days(&self, days: &[u32]) -> impl Iterator<Item = Has> + use<'_> {
-        let days: BTreeSet<u32> = days.iter().copied().collect();
-        self.seen(move |session_id| days.contains(&day_of(session_id)))
-    }
-
-    /// What another member lacks of these days.
-    pub fn wanted(&self, days: &[u32], theirs: Vec<Has>) -> BTreeMap<SessionId, Ranges> {
-        let days: BTreeSet<u32> = days.iter().copied().collect();
-        let theirs: BTreeMap<SessionId, Ranges> = theirs.into_iter().map(|has| (has.voice(), has.numbers)).collect();
-        let none = Ranges::default();
-        let lacks = |(session_id, session): (&SessionId, &Session)| {
-            Some((*session_id, session.numbers.without(theirs.get(session_id).unwrap_or(&none))))
-                .filter(|(_, it)| !it.is_empty())
-        };
-        self.sessions.iter().filter(|(session_id, _)| days.contains(&day_of(session_id))).filter_map(lacks).collect()
-    }
-
-    fn seen<F: Fn(&SessionId) -> bool>(&self, counts: F) -> impl Iterator<Item = Has> + use<'_, F> {
-        let sessions = self.sessions.iter().filter(move |(session_id, _)| counts(session_id));
-        let has = |(&SessionId { author, session, signed }, it): (&SessionId, &Session)| Has {
-            author,
-            session,
-            signed,
-            numbers: it.seen(),
-        };
-        sessions.map(has).filter(|has| !has.numbers.is_empty())
-    }
-}
-
-fn digest(has: &Has) -> u64 {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(&has.author).update(&has.session.to_le_bytes()).update(&[has.signed.into()]);
-    for (first, end) in has.numbers.iter() {
-        hasher.update(&first.to_le_bytes()).update(&end.to_le_bytes());
-    }
-    let hash = hasher.finalize();
-    hash.as_bytes().first_chunk().map_or(0, |first| u64::from_le_bytes(*first))
 }

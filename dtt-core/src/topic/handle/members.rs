@@ -16,8 +16,8 @@ impl Topic {
     /// calls do not wait: the node tracks the members, and reports changes as events: [`crate::Event::MemberJoined`],
     /// [`crate::Event::MemberChanged`], [`crate::Event::MemberLeft`]. Presence causes no traffic until some program asks.
     ///
-    /// A member that leaves is removed at once, and one that is killed or cut off within 15 s. Members with an older version of this
-    /// library have an id alone. Fails on a topic of protocol version 1.
+    /// A member that leaves is removed at once, and one that is killed or cut off within 15 s. A neighbor whose nick and status have not
+    /// arrived has an id alone. Fails on a topic of protocol version 1.
     pub async fn members(&self) -> Result<Vec<Member>> {
         let features = self.v2_features()?;
         self.inner.parts.membership.ensure_open()?;

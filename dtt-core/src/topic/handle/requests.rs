@@ -199,7 +199,6 @@ fn failed(failure: Failure, limit: usize) -> Error {
     match failure {
         Failure::Unreachable => Error::NotAMember("it cannot be reached"),
         Failure::NotMember => Error::NotAMember("it has left the topic"),
-        Failure::Unsupported => Error::Unsupported("the member's version of dtt knows no requests"),
         Failure::Lost => Error::Lost,
         Failure::TooLarge(size) => Error::TooLarge { size: usize::try_from(size).unwrap_or(usize::MAX), limit },
         Failure::Replied(Reply::Refused(reason)) => Error::Refused(reason),

@@ -38,7 +38,6 @@ impl Topic {
     /// - `TooLarge`: the content exceeds 64 KiB.
     /// - `Timeout`: nothing was written within 30 s, as when a node without a log is alone.
     /// - `Refused`: the table would exceed `values.size`, or the topic is managed and this node may not write.
-    /// - `Unsupported`: the first write without a log reaches only members of releases without values.
     /// - `System`: the log cannot be written, as on a full disk.
     /// - `Closed`: the topic is closed.
     ///
@@ -104,8 +103,7 @@ impl Topic {
     /// The values whose keys match a filter, once this node has all that its neighbors and the responding keepers had at the call.
     ///
     /// In a filter, `+` matches one level, and a final `#` zero or more. Fails with `TIMEOUT` after `limit`, which is the outcome if no other
-    /// member is there. Fails with `UNSUPPORTED` if all those members are of releases without values, and with `REFUSED` if they have
-    /// more values than this node has room for.
+    /// member is there. Fails with `REFUSED` if those members have more values than this node has room for.
     pub async fn values(&self, filter: &str, limit: Duration) -> Result<BTreeMap<String, Value>> {
         let filter = Filter::parse(filter)?;
         let values = self.open_values()?;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::link::{Link, LinkState};
+use super::link::Link;
 use crate::{
     base::{active_map::ActiveMap, ids::PeerId},
     delivery::{
@@ -31,8 +31,6 @@ pub(crate) enum Goal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
     Done,
-    /// No source knows values.
-    Unsupported,
     /// A source has values for which the table has no room.
     TableFull,
     /// No reachable member would take one of the writes.
@@ -101,11 +99,7 @@ impl Call {
                 }
                 Some(answer)
             }
-            Goal::Refresh(stamp) if evidence.reconciled >= stamp => Some(Answer::Done),
-            Goal::Refresh(_) => {
-                let has_no_values = evidence.links.values().all(|link| link.state == LinkState::Unsupported);
-                (has_no_values && !evidence.links.is_empty()).then_some(Answer::Unsupported)
-            }
+            Goal::Refresh(stamp) => (evidence.reconciled >= stamp).then_some(Answer::Done),
             Goal::Receive => {
                 let is_received = |write: &mut Write| evidence.about(*write).has_receipt(|receipt| receipt.received);
                 while self.writes.pop_if(is_received).is_some() {}
@@ -179,7 +173,7 @@ impl Facts for WriteFacts<'_> {
     }
 
     fn may_be_stored_by_named(&self) -> bool {
-        let refuses = |link: &Link| link.state == LinkState::Unsupported || link.declines(&self.write);
+        let refuses = |link: &Link| link.declines(&self.write);
         self.evidence.view.named_keepers.iter().any(|keeper| !self.evidence.links.get(keeper).is_some_and(refuses))
     }
 

@@ -32,7 +32,7 @@ impl Interest {
         }
     }
 
-    /// Whether the program sees a record. One that came only to be forwarded, or from an earlier release, is not kept current.
+    /// Whether the program sees a record. One that came only to be forwarded is not kept current.
     pub(super) fn shows(&self, record: &Record, own_keys: &BTreeSet<KeyHash>) -> bool {
         selects(self.filters(), record) || own_keys.contains(&record.key_hash())
     }

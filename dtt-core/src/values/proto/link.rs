@@ -19,8 +19,6 @@ const ANY_RANK: Rank = Rank { version: u64::MAX, hash: [0xFF; 16] };
 pub(super) enum LinkState {
     Requested,
     Connected(Status),
-    /// The peer's release has no values.
-    Unsupported,
     /// The watch has ended, and the link table has yet to begin the link anew.
     Ended,
 }
@@ -112,14 +110,9 @@ impl Link {
         }
     }
 
-    /// Whether the peer's release knows filters and tracked keys.
-    pub(super) fn takes_filters(&self) -> bool {
-        self.status().is_some_and(|status| status.coverage.is_some())
-    }
-
     /// The filters that the peer applies.
     pub(super) fn filters(&self) -> &[Filter] {
-        if self.takes_filters() { &self.request.filters } else { &[] }
+        &self.request.filters
     }
 
     /// Whether the peer has yet to respond, or the link table has yet to decide about the link.
@@ -142,7 +135,8 @@ impl Link {
         self.has_role(role) && !self.declines(write)
     }
 
-    /// A full table still takes a write that needs no more room, so only an earlier release declines all writes at once.
+    /// A full table still takes a write that needs no more room, so a peer names the writes that it declines. After too many of them,
+    /// it declines all writes at once.
     pub(super) fn declines(&self, (key, rank): &Write) -> bool {
         let is_named = self.watch.declined.get(key) >= Some(rank);
         self.status().is_some_and(|status| status.is_full && (is_named || !status.names_declined))

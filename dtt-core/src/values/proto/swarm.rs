@@ -38,7 +38,6 @@ pub(super) struct Member {
     pub(super) rows: BTreeMap<RowKey, ValueRow>,
     pub(super) disk: BTreeMap<RowKey, ValueRow>,
     pub(super) is_disk_stalled: bool,
-    pub(super) is_earlier_release: bool,
     pub(super) is_cut_off: bool,
     /// A removed writer, and its records that stay valid.
     manifest: Option<(PeerId, Vec<Record>)>,
@@ -83,7 +82,6 @@ impl Swarm {
             rows: BTreeMap::new(),
             disk: BTreeMap::new(),
             is_disk_stalled: false,
-            is_earlier_release: false,
             is_cut_off: false,
             manifest: None,
             changes: Vec::new(),
@@ -128,8 +126,7 @@ impl Swarm {
             let is_neighbor = neighbors.contains(&other.id);
             let is_listed = other.role == Role::Keeper;
             let is_needed = is_listed && demand.awaits_keepers;
-            let is_followed = is_listed && demand.follows_keepers;
-            if is_neighbor || is_needed || is_followed || demand.writers.contains(&other.id) {
+            if is_neighbor || is_needed || demand.writers.contains(&other.id) {
                 let generation = generations.get(&other.id).copied().unwrap_or(0);
                 view.links.push(OpenLink {
                     peer: other.id,
@@ -334,15 +331,8 @@ impl Swarm {
     }
 
     fn open(&mut self, pair @ (opener, responder): (usize, usize), link: Handle) -> bool {
-        if self.members[opener].is_earlier_release {
-            return false;
-        }
         let Some(watch) = self.with(opener, |machine| machine.begin_watch(link)) else { return false };
         *self.opened.entry(opener).or_default() += 1;
-        if self.members[responder].is_earlier_release {
-            self.with(opener, |machine| machine.watch_ended(link, true));
-            return true;
-        }
         let peer = self.members[opener].id;
         let feed = self.with(responder, |machine| machine.add_feed(peer, watch));
         self.streams.insert(pair, Stream { link, feed, requests: VecDeque::new(), updates: VecDeque::new() });
@@ -352,7 +342,7 @@ impl Swarm {
     /// Breaks a watch.
     pub(super) fn end(&mut self, pair @ (opener, responder): (usize, usize)) {
         if let Some(Stream { link, feed, .. }) = self.streams.remove(&pair) {
-            self.with(opener, |machine| machine.watch_ended(link, false));
+            self.with(opener, |machine| machine.watch_ended(link));
             self.with(responder, |machine| machine.remove_feed(feed));
         }
     }

@@ -383,41 +383,6 @@ fn a_job_fetches_only_the_key_that_it_sets() {
     assert_eq!((swarm.catch_up(job, None), swarm.keys(job)), (DONE, 100));
 }
 
-// Earlier releases
-
-#[test]
-fn values_cross_an_earlier_release_by_way_of_a_keeper() {
-    let (mut swarm, [reader, old, author, keeper]) = apart([MEMBER, MEMBER, MEMBER, KEEPER]);
-    swarm.members[old].is_earlier_release = true;
-    [(reader, old), (old, author), (author, keeper)].into_iter().for_each(|(one, other)| swarm.meet(one, other));
-    swarm.set(author, "there", "");
-    swarm.set(reader, "back", "");
-    swarm.settle();
-    assert_eq!([reader, author, keeper].map(|at| swarm.keys(at)), [2; 3]);
-
-    // The keeper goes away, and comes back.
-    swarm.members[keeper].is_cut_off = true;
-    swarm.set(author, "meanwhile", "");
-    swarm.settle();
-    swarm.members[keeper].is_cut_off = false;
-    swarm.meet(author, keeper);
-    assert_eq!(swarm.keys(reader), 3);
-}
-
-#[test]
-fn among_earlier_releases_a_catch_up_fails_and_a_write_is_stranded() {
-    let (mut swarm, [member, old]) = apart([MEMBER, MEMBER]);
-    swarm.members[old].is_earlier_release = true;
-    swarm.meet(member, old);
-    assert_eq!(swarm.opened, [(member, 1)].into());
-    assert_eq!([swarm.catch_up(member, None), swarm.call(member, Goal::Sync)], [Some(Answer::Unsupported), DONE]);
-    swarm.set(member, "key", "");
-    assert_eq!([Goal::Sync, Goal::HandOver].map(|it| swarm.call(member, it)), [Some(Answer::Stranded); 2]);
-    swarm.members[old].is_earlier_release = false;
-    swarm.settle();
-    assert_eq!([swarm.call(member, Goal::Sync), swarm.catch_up(member, None)], [DONE; 2]);
-}
-
 // Acknowledgments
 
 #[test]

@@ -7,10 +7,7 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
 use super::replication::{Frame, MAX_KEEPERS};
-use crate::{
-    base::{ids::PeerId, trailing},
-    wire::TopicId,
-};
+use crate::{base::ids::PeerId, wire::TopicId};
 
 /// Keys in a list beside the owner's, removed ones included.
 pub const MAX_KEYS: usize = 1024;
@@ -88,7 +85,7 @@ impl List {
     }
 }
 
-/// What the owner signs beside a list. It is no part of the digest, since nodes of 0.1.0-5 compare that and know no rosters.
+/// What the owner signs beside a list. It is no part of the digest, and a list that 0.1.0-5 has stored has none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
     /// Of the list beside which it was signed.
@@ -215,10 +212,8 @@ pub enum Command {
     Remove {
         key: PeerId,
         /// Whether only the messages in the owner's log stay valid.
-        #[serde(deserialize_with = "trailing::or_default")]
         skips_collection: bool,
-        /// The version of the list in which the caller has looked the key up. Owners of versions 0.1.0-5 and 0.1.6 ignore it.
-        #[serde(deserialize_with = "trailing::or_default")]
+        /// The version of the list in which the caller has looked the key up.
         version: Option<u64>,
     },
     /// The proof is bound to the guest, so a member that forwards it cannot use the invitation.
@@ -281,7 +276,7 @@ pub enum Denial {
     Demotion,
     NotRemoved,
     NoMember,
-    /// Only answers a command that names a version, so no earlier release gets it.
+    /// Only answers a command that names a version.
     Outdated,
 }
 

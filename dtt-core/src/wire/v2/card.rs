@@ -36,10 +36,10 @@ pub struct Card {
     pub neighbors: Vec<[u8; 32]>,
     /// Where it can be reached, as join messages of gossip say it.
     pub address: Vec<u8>,
-    /// Neighbors that went without a word, each with the session and number of its last card. `None` if the member's version does not
-    /// tell. On the wire, they follow the rest.
-    #[serde(skip)]
-    pub lost: Option<Vec<([u8; 32], u64, u64)>>,
+    /// Neighbors that went without a word, each with the session and number of its last card.
+    pub lost: Vec<([u8; 32], u64, u64)>,
+    /// Whether it has set a request handler.
+    pub serves: bool,
 }
 
 impl Card {
@@ -54,23 +54,14 @@ impl Card {
 
     /// The bytes of the card, signed by the member.
     pub fn sign(&self, topic: &TopicId, key: &SigningKey) -> Bytes {
-        self.sign_with(topic, key, None, &[])
+        self.sign_with(topic, key, &[])
     }
 
-    /// Appends whether the member has set a request handler, and as many of its `further` neighbors as fit. Those are no fields, since
-    /// programs may construct this type.
-    pub(crate) fn sign_with(
-        &self,
-        topic: &TopicId,
-        key: &SigningKey,
-        serves: Option<bool>,
-        further: &[IdPrefix],
-    ) -> Bytes {
+    /// Appends as many of the member's `further` neighbors as fit.
+    pub(crate) fn sign_with(&self, topic: &TopicId, key: &SigningKey, further: &[IdPrefix]) -> Bytes {
         // Numbers, text and bytes always encode into memory.
         let mut rest = postcard::to_allocvec(self).unwrap_or_default();
-        rest.extend(self.lost.iter().flat_map(|lost| postcard::to_allocvec(lost).unwrap_or_default()));
-        rest.extend(serves.filter(|_| self.lost.is_some()).map(u8::from));
-        if !further.is_empty() && serves.is_some() && self.lost.is_some() {
+        if !further.is_empty() {
             let room = Self::MAX_BYTES.saturating_sub(SIGNATURE + rest.len() + LIST_LENGTH) / size_of::<IdPrefix>();
             rest.extend(postcard::to_allocvec(&further[..further.len().min(room)]).unwrap_or_default());
         }
@@ -88,24 +79,15 @@ impl Card {
         Some(Self::decode(bytes)?.0)
     }
 
-    /// Whether the member of an encoded card has set a request handler. `None` if its release does not say.
-    #[cfg(any(feature = "net", test))]
-    pub(crate) fn serves(bytes: &[u8]) -> Option<bool> {
-        postcard::from_bytes(Self::decode(bytes)?.1?).ok()
-    }
-
     /// The neighbors that an encoded card names beyond [`Card::MAX_NEIGHBORS`].
     pub(crate) fn further_neighbors(bytes: &[u8]) -> Vec<IdPrefix> {
-        let appended = Self::decode(bytes).and_then(|(_, appended)| appended).unwrap_or_default();
-        postcard::from_bytes::<(bool, Vec<IdPrefix>)>(appended).map(|(_, further)| further).unwrap_or_default()
+        Self::decode(bytes).and_then(|(_, appended)| postcard::from_bytes(appended).ok()).unwrap_or_default()
     }
 
     /// Also returns what [`Card::sign_with`] has appended.
-    fn decode(bytes: &[u8]) -> Option<(Self, Option<&[u8]>)> {
+    fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (_, rest) = bytes.split_first_chunk::<SIGNATURE>().filter(|_| bytes.len() <= Self::MAX_BYTES)?;
-        let (mut card, rest): (Self, _) = postcard::take_from_bytes(rest).ok()?;
-        let (lost, rest) = postcard::take_from_bytes(rest).ok().unzip();
-        card.lost = lost;
+        let (card, rest): (Self, _) = postcard::take_from_bytes(rest).ok()?;
         let fits = card.nick.len() <= Self::MAX_NICK
             && card.status.len() <= Self::MAX_STATUS
             && card.neighbors.len() <= Self::MAX_NEIGHBORS;
@@ -142,7 +124,7 @@ mod tests {
             nick: "Ada".into(),
             status: b"idle".into(),
             neighbors: vec![[2; 32]],
-            lost: Some(vec![([4; 32], 5, 6)]),
+            lost: vec![([4; 32], 5, 6)],
             ..Card::default()
         }
     }
@@ -165,14 +147,6 @@ mod tests {
         let rest = [&bytes[SIGNATURE..], b"a later version"].concat();
         let later = [&key.sign(&signed(&topic, &rest)).to_bytes()[..], &rest].concat();
         assert_eq!(Card::from_bytes(&topic, &later), Some(card.clone()), "what is new is ignored");
-        assert_eq!(Card::serves(&later), None);
-        for (serves, suffix) in [(None, &[][..]), (Some(false), &[0]), (Some(true), &[1])] {
-            let flagged = card.sign_with(&topic, &key, serves, &[]);
-            assert_eq!((&flagged[bytes.len()..], Card::serves(&flagged)), (suffix, serves));
-            assert_eq!(Card::from_bytes(&topic, &flagged), Some(card.clone()));
-        }
-        let earlier = Card { lost: None, ..card.clone() };
-        assert_eq!(Card::from_bytes(&topic, &earlier.sign(&topic, &key)), Some(earlier));
         for wrong in [
             Card { nick: "n".repeat(Card::MAX_NICK + 1), ..card.clone() },
             Card { status: vec![0; Card::MAX_STATUS + 1], ..card.clone() },

@@ -61,10 +61,9 @@ impl BehindNat {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::v2::Question;
 
     #[test]
-    fn requests_are_read_whole_and_are_no_questions() {
+    fn requests_are_read_whole() {
         for (request, kind) in
             [(Forwarding::To([1; 32]), 16), (Forwarding::From([2; 32]), 17), (Forwarding::Reserve, 18)]
         {
@@ -72,7 +71,6 @@ mod tests {
             assert_eq!((bytes[0], Forwarding::from_bytes(&bytes)), (kind, Some(request)));
             assert_eq!(Forwarding::from_bytes(&bytes[..bytes.len() - 1]), None);
             assert_eq!(Forwarding::from_bytes(&[&bytes[..], &[0]].concat()), None);
-            assert_eq!(Question::from_bytes(&bytes), None, "earlier releases reset the stream");
         }
     }
 

@@ -33,7 +33,6 @@ pub(crate) mod card;
 mod detached;
 mod envelope;
 mod epoch;
-mod exchange;
 pub(crate) mod filter;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod forwarding;
@@ -41,6 +40,7 @@ mod forwarding;
 mod introduction;
 mod keys;
 mod merkle;
+mod part;
 mod period;
 mod record;
 #[cfg(any(feature = "simulation", feature = "fuzzing"))]
@@ -64,9 +64,6 @@ pub use author::Author;
 pub(crate) use card::Card;
 pub use detached::Detached;
 pub use envelope::{Envelope, EnvelopeError, Head, Unsigned};
-#[cfg(feature = "net")]
-pub(crate) use exchange::numbers;
-pub use exchange::{Known, Part, Question, Wanted};
 #[cfg(feature = "fuzzing")]
 pub use forwarding::{BehindNat, Forwarding};
 #[cfg(all(feature = "net", not(feature = "fuzzing")))]
@@ -76,6 +73,9 @@ pub use introduction::Introduction;
 #[cfg(all(feature = "net", not(feature = "fuzzing")))]
 pub(crate) use introduction::Introduction;
 pub use keys::{PeriodKeys, TopicKeys};
+pub use part::Part;
+#[cfg(feature = "net")]
+pub(crate) use part::numbers;
 pub use period::{PERIOD, Period, TOLERANCE, accepted_minutes};
 pub use record::{MAX_HINTS_BYTES, MAX_RECORD_BYTES, RECORD_OVERHEAD, decode_hints, encode_hints};
 pub use reply::Reply;

@@ -11,7 +11,6 @@ use crate::{
         ranges::Ranges,
         reconcile::{self, Item},
         timeline::MAX_MARKS,
-        trailing,
     },
     wire::TopicId,
 };
@@ -31,7 +30,9 @@ pub const MAX_AUTHOR_ADDRESS: usize = 512;
 /// The greatest age, in milliseconds: about 140 years.
 pub const MAX_AGE: u64 = 1 << 42;
 
-/// In postcard's encoding. Bytes behind it are ignored, so that later versions can add fields.
+/// In postcard's encoding. Bytes behind it are ignored, so that later versions can append fields.
+///
+/// A field goes by its position, so none can be removed. An appended one needs `base::trailing`, since members without it send nothing.
 pub trait Frame: Serialize + DeserializeOwned {
     /// Whether it keeps the limits of the format.
     fn is_valid(&self) -> bool {
@@ -63,29 +64,20 @@ pub struct Watch {
     /// Of the opener's whole index. `None` if that is empty.
     pub digest: Option<u64>,
     /// The session and the end of the opener's own messages in its log. It asks a keeper for [`Update::CaughtUp`].
-    #[serde(deserialize_with = "trailing::or_default")]
     pub own_end: Option<(u64, u64)>,
     /// Set by a leaf that takes no messages. It wants only the sessions from `own_from` on, of its own key and of these earlier ones.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub only_authors: Option<Vec<PeerId>>,
-    #[serde(deserialize_with = "trailing::or_default")]
     pub ack_mode: AckMode,
-    /// Only 0.1.9 sets and reads this field.
-    #[serde(deserialize_with = "trailing::or_default")]
-    pub has_other_host: bool,
+    /// Sent as false, and ignored. It keeps the later fields in their places.
+    pub first_reserved: bool,
     /// Asks for [`Update::Downloaded`].
-    #[serde(deserialize_with = "trailing::or_default")]
     pub wants_downloads: bool,
     /// Set by an outbox whose log has messages of other node ids. [`Update::CaughtUp`] then covers all that it offers of those, too.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub has_earlier_ids: bool,
-    /// Only 0.1.11 sets and reads this field. It asks for [`Update::Storing`].
-    #[serde(deserialize_with = "trailing::or_default")]
-    pub wants_storing: bool,
-    #[serde(deserialize_with = "trailing::or_default")]
+    /// Sent as false, and ignored.
+    pub second_reserved: bool,
     pub serial: Option<Serial>,
     /// Asks for [`Update::Routes`] and [`Update::Storing`].
-    #[serde(deserialize_with = "trailing::or_default")]
     pub wants_routes: bool,
 }
 
@@ -121,7 +113,6 @@ impl AckMode {
 pub enum WatchRequest {
     /// Begins another round.
     Round,
-    /// Only for a responder with [`Hello::takes_ack_mode`]. Version 0.1.7 would begin a round.
     SetAckMode(AckMode),
 }
 
@@ -130,22 +121,16 @@ pub enum Update {
     Hello(Hello),
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
-    Haves(Vec<Have>, #[serde(deserialize_with = "trailing::or_default")] Reply),
+    Haves(Vec<Have>, Reply),
     /// New entries of the directory, and the keepers and versions of the entries that have become suspected, and departed.
-    Keepers(
-        Vec<Advertisement>,
-        #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>,
-        #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>,
-    ),
-    /// A round is complete, and what follows are changes. A responder that states its search also takes a follow-up, which begins another
-    /// round. Releases before 7 do neither.
-    Synced(#[serde(deserialize_with = "trailing::or_default")] Option<SearchStatus>),
+    Keepers(Vec<Advertisement>, Vec<(PeerId, u64)>, Vec<(PeerId, u64)>),
+    /// A round is complete, and what follows are changes. A responder always states its search.
+    Synced(Option<SearchStatus>),
     /// The responder has stored or declined all that the opener offers of its own messages, up to [`Watch::own_end`].
     CaughtUp,
     /// The bytes of messages and payloads that the responder has received from anybody since the last such frame.
     Downloaded(u32),
-    /// False while the responder's disk is full and its log skips messages. A watch begins with true. A keeper that runs 0.1.11 sends this
-    /// for [`Watch::wants_storing`] instead, whenever it cannot store.
+    /// False while the responder's disk is full and its log skips messages. A watch begins with true.
     Storing(bool),
     /// The late sessions that are on their way to the responder, and whether the responder asks the opener to send it no gossip. Each
     /// frame replaces the one before. A watch begins without routes, and with gossip.
@@ -183,16 +168,12 @@ pub struct Hello {
     /// The newest session that its index has dropped, with that session's end and age.
     pub forgotten: Option<(SessionId, u64, u64)>,
     /// Whether [`Update::CaughtUp`] will come.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub sends_caught_up: bool,
-    /// Whether the responder follows an [`AckMode`].
-    #[serde(deserialize_with = "trailing::or_default")]
+    /// Always true. Without it, a node of 0.1.12 would send no [`WatchRequest::SetAckMode`], and confirm later.
     pub takes_ack_mode: bool,
     /// Whether [`Update::Downloaded`] will come.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub reports_downloads: bool,
-    /// Whether the responder takes unsigned messages. An earlier release does not tell.
-    #[serde(deserialize_with = "trailing::or_default")]
+    /// Whether the responder takes unsigned messages.
     pub accepts_unsigned: bool,
 }
 
@@ -220,6 +201,7 @@ pub struct Capacity {
 }
 
 impl Capacity {
+    #[cfg(test)]
     pub(crate) const UNLIMITED: Self = Self { log_size: u64::MAX, keep_secs: u64::MAX, max_payload: u64::MAX };
 
     /// Whether each limit is at least that of `other`.
@@ -278,7 +260,6 @@ pub struct Want {
     /// Roots of payloads, with the pieces that the opener has.
     pub partial: Vec<([u8; 32], Ranges)>,
     /// The responder stops reading its log once it has sent so many bytes. A message counts 512 more than its envelope and its payload.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub max_bytes: Option<u64>,
 }
 
@@ -288,6 +269,11 @@ pub struct GetHave {
     pub author: PeerId,
     pub session: u64,
     pub number: u64,
+}
+
+impl GetHave {
+    /// Names no message, so the response is empty. It serves as a round trip without side effects.
+    pub(crate) const NOTHING: Self = Self { author: [0; 32], session: 0, number: 0 };
 }
 
 /// Request 14: asks a keeper for the [`Have`] that confirms one message, which gossip may still be bringing.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The first frame of the answer to [`super::Question::Request`].
+/// The first frame of the response to a request of a program.
 ///
 /// On the wire: [postcard's encoding](https://postcard.jamesmunns.com).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use ed25519_dalek::{SIGNATURE_LENGTH, SigningKey};
 
 use super::{
-    Card, Detached, Question,
+    Card, Detached,
     access::{self, Command},
     filter::Filter,
     replication::{
@@ -19,7 +19,10 @@ use crate::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
     },
+    delivery::control::GetPayload,
     peers::ControlRequest,
+    presence::control::WatchMembers,
+    requests::control::{Call, KeepOpen},
     wire::TopicId,
 };
 
@@ -43,11 +46,11 @@ fn assert_frame<F: Frame + PartialEq + Debug>(frame: F, parts: &[&[u8]]) {
 
 #[test]
 fn each_request_begins_with_its_number() {
-    let question = |question: Question, parts: &[&[u8]]| assert_eq!(question.to_bytes().unwrap(), parts.concat());
-    question(Question::Payload(Detached { root: [3; 32], length: 300 }), &[&[1], &[3; 32], &[172, 2]]);
-    question(Question::Request(300), &[&[2, 172, 2]]);
-    question(Question::Members(300), &[&[3, 172, 2]]);
-    question(Question::Has { author: [0; 32], session: 0, number: 0 }, &[&[5], &[0; 34]]);
+    assert_request(GetPayload(Detached { root: [3; 32], length: 300 }), &[&[1], &[3; 32], &[172, 2]]);
+    assert_request(Call(300), &[&[2, 172, 2]]);
+    assert_request(WatchMembers(300), &[&[3, 172, 2]]);
+    assert_eq!(KeepOpen::KIND, 5);
+    assert!(KeepOpen::decode(&[&[5][..], &[0; 34]].concat()).is_some());
     assert_request(GetHave { author: AUTHOR, session: 7, number: 8 }, &[&[9], &AUTHOR, &[7, 8]]);
     assert_request(GetVoided { author: AUTHOR }, &[&[11], &AUTHOR]);
     assert_request(GetVoidedValues { author: AUTHOR }, &[&[13], &AUTHOR]);
@@ -63,7 +66,9 @@ fn each_request_begins_with_its_number() {
     let filters = vec![Filter::parse("a/#").unwrap()];
     let watch =
         WatchValues { follows: true, wants_watch: false, filters, serial: Some(SERIAL), takes_passive_acks: true };
-    assert_request(watch, &[&[12, 1, 0, 1, 3], b"a/#", &[1, 21, 22, 23, 24, 25]]);
+    let released = [&[12, 1, 0, 1, 3][..], b"a/#", &[1, 21, 22, 23, 24, 25]].concat();
+    assert_request(watch.clone(), &[&released, &[1]]);
+    assert_eq!(WatchValues::decode(&released), Some(WatchValues { takes_passive_acks: false, ..watch }));
 }
 
 #[test]
@@ -80,10 +85,10 @@ fn each_field_of_a_watch_keeps_its_place() {
             own_end: Some((15, 16)),
             only_authors: Some(vec![AUTHOR]),
             ack_mode: AckMode::Prompt,
-            has_other_host: false,
+            first_reserved: false,
             wants_downloads: set == 2,
             has_earlier_ids: set == 3,
-            wants_storing: false,
+            second_reserved: false,
             serial: Some(SERIAL),
             wants_routes: set == 4,
         };
@@ -140,12 +145,13 @@ fn each_field_of_a_presence_record_keeps_its_place() {
         status: vec![13],
         neighbors: vec![[3; 32]],
         address: vec![14],
-        lost: Some(vec![([4; 32], 15, 16)]),
+        lost: vec![([4; 32], 15, 16)],
+        serves: true,
     };
     let fields = [&member[..], &[11, 12, 0, 3], b"Ada", &[1, 13, 1], &[3; 32], &[1, 14, 1], &[4; 32], &[15, 16, 1]];
 
     for (further, appended) in [(vec![], &[][..]), (vec![[5; 4]], &[1, 5, 5, 5, 5])] {
-        let bytes = card.sign_with(&topic, &key, Some(true), &further);
+        let bytes = card.sign_with(&topic, &key, &further);
         assert_eq!(bytes[SIGNATURE_LENGTH..], [&fields.concat(), appended].concat());
         assert_eq!(Card::from_bytes(&topic, &bytes).as_ref(), Some(&card));
         assert_eq!(Card::further_neighbors(&bytes), further);

@@ -178,9 +178,7 @@ pub struct WatchValues {
     /// Whether the responder, which is no neighbor, should watch the opener too.
     pub wants_watch: bool,
     /// If there are any, the opener follows only the keys that match one, and those that it tracks.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub(crate) filters: Vec<Filter>,
-    #[serde(deserialize_with = "trailing::or_default")]
     pub(crate) serial: Option<Serial>,
     /// Whether the opener tells the acknowledgments of a [`Role::Passive`] member from those that confirm a write.
     #[serde(deserialize_with = "trailing::or_default")]
@@ -211,11 +209,9 @@ pub struct Status {
     pub is_full: bool,
     /// Of its table, or of the part that the opener's filters select. `None` if that is empty.
     pub digest: Option<u64>,
-    /// `None` if its release knows neither filters nor tracked keys.
-    #[serde(deserialize_with = "trailing::or_default")]
+    /// A responder always states it.
     pub coverage: Option<Coverage>,
     /// Whether [`Update::Acks`] names each write that the responder declines. Otherwise, a full responder may decline any write.
-    #[serde(deserialize_with = "trailing::or_default")]
     pub names_declined: bool,
 }
 
@@ -242,7 +238,7 @@ pub enum Update {
     /// Ends a reconciliation.
     Synced,
     /// The responder has the first writes, or higher ranks of their keys. It has no room for the second ones.
-    Acks(Vec<Write>, #[serde(deserialize_with = "trailing::or_default")] Vec<Write>),
+    Acks(Vec<Write>, Vec<Write>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -310,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_has_up_to_sixteen_filters_and_a_released_one_has_none() {
+    fn a_watch_has_up_to_sixteen_filters() {
         let watch = |count| WatchValues {
             follows: true,
             wants_watch: false,
@@ -318,7 +314,6 @@ mod tests {
             serial: None,
             takes_passive_acks: false,
         };
-        assert_eq!(WatchValues::from_bytes(&[1, 0]), Some(watch(0)));
         assert_eq!(WatchValues::from_bytes(&watch(16).to_bytes()), Some(watch(16)));
         assert_eq!(WatchValues::from_bytes(&watch(17).to_bytes()), None);
     }

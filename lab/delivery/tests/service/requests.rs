@@ -1,6 +1,6 @@
 //! Requests.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use dtt_core::{ErrorKind, Event, JoinOptions, Ticket, generate_secret_key};
 use futures_util::{FutureExt, future::join_all};
@@ -462,5 +462,33 @@ fn a_request_to_a_suspected_member_reaches_its_next_process() {
 
         assert_eq!(caller.ask(machine.id(), vec![2]).await.unwrap(), [2]);
         assert_eq!(early.await.unwrap_err().kind(), ErrorKind::Lost);
+    });
+}
+
+#[test]
+fn a_request_to_a_member_that_rejoins_is_answered_or_finds_no_member() {
+    simulate(async |mut world| {
+        // This topic keeps the connection open while the member is away from the other one.
+        let [one, other] = world.swarm().await;
+        let caller = one.peer.join(&Ticket::random()).await;
+        let mut member = other.peer.meet(&caller).await;
+
+        let mut outcomes = BTreeSet::new();
+        for delay_ms in (0..200).step_by(5) {
+            member.close(false).await;
+            sleep(seconds(1.0)).await;
+
+            let response = caller.ask(other.id(), vec![1]);
+            sleep(Duration::from_millis(delay_ms)).await;
+            member = other.peer.join(&caller.invitation()).await;
+            member.echo(Duration::ZERO);
+
+            let response = response.await.inspect_err(|error| {
+                assert_eq!(error.kind(), ErrorKind::NotAMember, "after {delay_ms} ms: {error}");
+            });
+            outcomes.insert(response.is_ok());
+            sleep(seconds(1.0)).await;
+        }
+        assert_eq!(outcomes.len(), 2, "the joins come both before and after the request");
     });
 }

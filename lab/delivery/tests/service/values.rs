@@ -317,7 +317,7 @@ fn a_keeper_that_is_no_neighbor_confirms_a_write() {
 }
 
 #[test]
-fn a_keeper_that_has_left_the_topic_is_not_taken_for_an_earlier_release() {
+fn a_keeper_that_has_left_the_topic_answers_no_call() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
         let member = world.peer().await.meet(&keeper).await;

@@ -36,7 +36,7 @@ pub(super) struct Neighbor {
     pub(super) downloaded_at: Option<Millis>,
     /// The downloaded bytes that it has not acknowledged yet. They must not count twice.
     downloaded: u64,
-    /// Releases before 9 do not.
+    /// False until its Hello has come, and for a watch that was opened while it was no neighbor.
     pub(super) reports_downloads: bool,
     reported_at: Millis,
     /// The queues that it reads.

@@ -46,9 +46,4 @@ impl Ack {
         let decided_end = self.confirmed.end().max(self.trimmed.end()).max(self.declined.end());
         Ranges::of(0, self.held_end).without(&Ranges::of(0, decided_end.unwrap_or(0)))
     }
-
-    /// Whether the peer has stored or delivered a message.
-    pub(crate) fn covers(&self, number: u64) -> bool {
-        self.confirmed.contains(number) || self.trimmed.contains(number)
-    }
 }

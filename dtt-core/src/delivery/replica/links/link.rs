@@ -65,8 +65,8 @@ pub(crate) struct Watch {
     /// Whether it leaves out earlier sessions that lack a keeper's receipt, because the peer was not known to be a keeper.
     pub(crate) omits_receipts: bool,
     pub(crate) acks: BTreeMap<SessionId, Ack>,
-    /// The mode that the peer was last sent. `None` if its release knows none.
-    pub(crate) ack_mode: Option<AckMode>,
+    /// The mode that the peer was last sent.
+    pub(crate) ack_mode: AckMode,
     pub(crate) upload: Upload,
     /// Whether the log had no message of this node when the request was made.
     pub(crate) has_nothing_to_upload: bool,
@@ -99,7 +99,6 @@ enum WatchEnd {
 struct Profile {
     keeper: Option<Capacity>,
     accepts_unsigned: bool,
-    is_legacy: bool,
     forgotten_at: Option<Millis>,
 }
 
@@ -110,7 +109,7 @@ pub(crate) struct Rounds {
     answered: Stamp,
     /// When the first one ended.
     pub(crate) met_at: Stamp,
-    /// What the peer last said of its search, and when. A peer that says nothing of it takes no follow-up.
+    /// What the peer last said of its search, and when.
     pub(crate) search: Option<(Millis, SearchStatus)>,
     /// Whether one came after the peer's search.
     pub(crate) has_searched: bool,
@@ -146,7 +145,7 @@ pub(crate) enum Subject {
 /// Whether a keeper has taken all of this node's messages that this node's log holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Upload {
-    /// The peer is no keeper, or its release does not say so.
+    /// The peer is no keeper, or will not say so.
     #[default]
     Untracked,
     Awaited,
@@ -170,25 +169,19 @@ impl Link {
     }
 
     /// The peer has responded to the present watch.
-    pub(crate) fn connect(&mut self, stamp: Stamp, hello: &Hello, is_legacy: bool, forgotten_at: Option<Millis>) {
+    pub(crate) fn connect(&mut self, stamp: Stamp, hello: &Hello, forgotten_at: Option<Millis>) {
         let Some(mut watch) = self.watch_mut().map(std::mem::take) else { return };
-        self.profile =
-            Profile { keeper: hello.keeper, accepts_unsigned: hello.accepts_unsigned, is_legacy, forgotten_at };
+        self.profile = Profile { keeper: hello.keeper, accepts_unsigned: hello.accepts_unsigned, forgotten_at };
         self.failed_at = 0;
         self.fetch.allow_another_try();
         if self.reasons.contains(Reason::Search) {
             self.become_source(stamp);
         }
-        watch.ack_mode = watch.ack_mode.filter(|_| hello.takes_ack_mode);
         watch.upload = match self.is_keeper() {
             true if hello.sends_caught_up => Upload::Awaited,
             true if watch.has_nothing_to_upload => Upload::Complete,
             _ => Upload::Untracked,
         };
-        if is_legacy {
-            // Such a peer is asked about each message.
-            watch.own_from = None;
-        }
         self.state = State::Reconciling(watch);
     }
 
@@ -303,8 +296,7 @@ impl Link {
         offer.failed = offer.failed.with(numbers);
         // Memory does not get back what it has dropped, but a disk or a rate limit recovers.
         let may_be_logged = !numbers.without(&offer.unlogged).is_empty();
-        let may_be_on_disk = self.is_keeper() && may_be_logged;
-        if may_be_on_disk || self.is_legacy() {
+        if self.is_keeper() && may_be_logged {
             self.fetch.retry_at.get_or_insert(now + ms(timers::OFFER_BACKOFF.delay(self.fetch.retries)));
         }
     }
@@ -373,7 +365,7 @@ impl Link {
         self.is_connected() && self.watch().is_some_and(|watch| watch.own_from > Some(session))
     }
 
-    /// Whether the peer is known to take a session of this node. An earlier release shows that only by acknowledging an unsigned session.
+    /// Whether the peer is known to take a session of this node. An acknowledgment shows that too, whatever its Hello has said.
     pub(crate) fn accepts(&self, id: &SessionId) -> bool {
         id.signed || self.profile.accepts_unsigned || self.ack(id).is_some()
     }
@@ -454,11 +446,6 @@ impl Link {
         self.is_connecting() && (self.is_keeper() || self.rounds.met_at == 0)
     }
 
-    /// An earlier release sends no Haves, so it may hold anything.
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.profile.is_legacy
-    }
-
     /// When the newest session published that the peer has dropped, if this node has never heard of that session.
     pub(crate) fn forgotten_at(&self) -> Option<Millis> {
         self.profile.forgotten_at
@@ -466,7 +453,7 @@ impl Link {
 
     /// Whether the peer is a leaf of this node that takes no messages, has reconciled, and has not failed since.
     pub(crate) fn is_healthy_leaf(&self) -> bool {
-        let is_leaf = self.kind == NeighborKind::Leaf && !self.is_keeper() && !self.is_legacy();
+        let is_leaf = self.kind == NeighborKind::Leaf && !self.is_keeper();
         is_leaf && self.is_reconciled() && self.fetch.strikes == 0 && self.fetch.timeouts == 0
     }
 
@@ -526,9 +513,7 @@ impl Link {
     pub(crate) fn offered(&self, id: &SessionId, wanted: &Ranges) -> Ranges {
         match self.fetch.offers.get(id) {
             _ if self.is_failing() => Ranges::default(),
-            Some(offer) if self.is_legacy() => wanted.without(&offer.failed),
             Some(offer) => wanted.within(&offer.held).without(&offer.failed),
-            None if self.is_legacy() => wanted.clone(),
             None => Ranges::default(),
         }
     }
@@ -547,6 +532,6 @@ impl Link {
 
     /// Whether the peer has said that it holds any of these numbers, and has not taken that back.
     pub(crate) fn has_promised(&self, id: &SessionId, numbers: &Ranges) -> bool {
-        !self.is_legacy() && !self.offered(id, numbers).is_empty()
+        !self.offered(id, numbers).is_empty()
     }
 }

@@ -43,8 +43,8 @@ impl Replica {
             let is_keeper = link.is_keeper();
             let Some(watch) = link.watch_mut() else { continue };
             let is_prompt = self.ack_mode.is_prompt_for(is_keeper);
-            if watch.ack_mode.is_some_and(|sent| sent.is_prompt_for(is_keeper) != is_prompt) {
-                watch.ack_mode = Some(self.ack_mode);
+            if watch.ack_mode.is_prompt_for(is_keeper) != is_prompt {
+                watch.ack_mode = self.ack_mode;
                 let task = TaskId { peer: *peer, number: watch.number };
                 self.actions.push_back(Action::Request(task, WatchRequest::SetAckMode(self.ack_mode)));
             }

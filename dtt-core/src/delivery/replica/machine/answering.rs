@@ -15,7 +15,7 @@ use crate::{
             index::Phase,
             io::{Action, CallId, Output, Stamp, TaskId, UnansweredMessages},
             ledger::{self, Evidence},
-            links::{Link, Subject, Upload},
+            links::{Link, Subject},
             session::History,
         },
         timers::{self, ms},
@@ -167,8 +167,7 @@ impl Replica {
             }
         }
 
-        let keepers = self.directory.others().filter(|_| self.demand.follows_keepers);
-        for peer in keepers.chain(self.demand.writers.iter().copied()) {
+        for peer in self.demand.writers.iter().copied() {
             self.links.open(peer);
         }
     }
@@ -198,19 +197,9 @@ impl Replica {
 
     fn begin_round(&mut self, peer: PeerId) {
         let round = self.links.clock();
-        let uploaded = self.links.uploaded;
-        let link = self.links.open(peer);
-        if link.rounds().search.is_some()
-            && let Some(watch) = link.watch_mut()
-        {
+        if let Some(watch) = self.links.open(peer).watch_mut() {
             watch.round = Some(round);
             self.actions.push_back(Action::Request(TaskId { peer, number: watch.number }, WatchRequest::Round));
-            return;
-        }
-        // An earlier release needs a new watch for each round. That would discard the end of an upload which an earlier call waits for.
-        let is_uploading = link.upload() == Upload::Awaited && uploaded < link.answered(Subject::Messages);
-        if !is_uploading {
-            self.renew_watch(peer);
         }
     }
 

@@ -7,6 +7,7 @@ use crate::{
     base::ids::{PeerId, SessionId},
     delivery::replica::{backlog::Retained, io::Departure, links::Link},
     gossip::NeighborKind,
+    wire::v2::Detached,
 };
 
 /// A long catch-up has thousands of active sessions, and no run may visit them all.
@@ -107,6 +108,15 @@ impl Replica {
         }
     }
 
+    /// A neighbor whose watch has not connected sends no Haves. The end of a payload's transfer then settles that payload's message. If
+    /// such a neighbor gets the payload elsewhere, the backlog keeps the message for the time that it grants any silent neighbor.
+    pub(crate) fn payload_taken(&mut self, peer: &PeerId, payload: &Detached) {
+        let sends_haves = self.links.get(peer).is_some_and(|link| link.is_connected());
+        if !sends_haves && let Some((id, settled)) = self.index.backlog.after_payload(peer, payload) {
+            self.note_settled(peer, id, settled);
+        }
+    }
+
     /// Keeps a backlog for a peer that is a neighbor and takes messages.
     pub(super) fn retain_messages_for(&mut self, peer: PeerId) {
         let Some(link) = self.links.get(&peer).filter(|link| link.is_neighbor()) else { return };
@@ -114,7 +124,7 @@ impl Replica {
             return self.index.backlog.remove_neighbor(&peer);
         }
 
-        let can_fetch = link.is_connected() && !link.is_legacy() && self.index.config.log_size() > 0;
+        let can_fetch = link.is_connected() && self.index.config.log_size() > 0;
         self.index.backlog.add_neighbor(peer, if can_fetch { Retained::All } else { Retained::Payloads });
     }
 

@@ -174,9 +174,8 @@ impl Replica {
         }
         // A visit outlasts the weaker neighbor that caused it, and its backoff grows to an hour.
         let has_failed_visit = |link: &Link| link.is_failing() && link.stored_reasons().contains(Reason::Visit);
-        let visits_all = self.has_weaker_neighbor || self.demand.follows_keepers;
         for keeper in new_keepers {
-            if visits_all || self.links.get(&keeper).is_some_and(has_failed_visit) {
+            if self.has_weaker_neighbor || self.links.get(&keeper).is_some_and(has_failed_visit) {
                 self.visit(keeper);
             }
         }

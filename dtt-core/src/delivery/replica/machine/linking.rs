@@ -110,8 +110,7 @@ impl Replica {
         if link.fetch.want.is_some() || has_backlog || offers_incomplete(link, &self.index) {
             reasons.insert(Reason::Fetch);
         }
-        let is_followed_keeper = self.demand.follows_keepers && is_listed;
-        if link.is_needed(self.now) || self.demand.writers.contains(peer) || is_followed_keeper {
+        if link.is_needed(self.now) || self.demand.writers.contains(peer) {
             reasons.insert(Reason::Call);
         }
         if link.is_connecting() {

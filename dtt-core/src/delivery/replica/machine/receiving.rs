@@ -93,9 +93,8 @@ impl Replica {
     }
 
     /// Returns the time by which the message existed, or `None` if it is ignored.
-    fn admit_response(&mut self, &Verified { id, number, sent_ms, .. }: &Verified, task: TaskId) -> Option<Millis> {
+    fn admit_response(&mut self, &Verified { id, number, .. }: &Verified, task: TaskId) -> Option<Millis> {
         let link = self.links.get_mut(&task.peer)?;
-        let is_legacy = link.is_legacy();
         let has_room = self.index.has_room_for(&id, number) || link.watch_number() == Some(task.number);
 
         let mut has_progress = false;
@@ -113,13 +112,7 @@ impl Replica {
             }
             return None;
         }
-
-        if !is_legacy || self.index.sessions.get(&id).is_some_and(|session| session.is_measured) {
-            return Some(self.now);
-        }
-        let published = from_unix(self.now, self.offset, sent_ms);
-        self.index.guess(self.now, id, number, from_unix(published, self.offset, id.session));
-        Some(published)
+        Some(self.now)
     }
 
     /// Whether the node has just joined. During that time, gossip may bring a message that has already come as history.
@@ -163,8 +156,7 @@ impl Replica {
         self.index.vacate(&id, number);
         self.index.break_offer(self.now, id);
         for (peer, link) in self.links.by_peer.active_mut() {
-            let is_offered =
-                link.is_legacy() || link.fetch.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
+            let is_offered = link.fetch.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
             if is_offered && (*peer == source || !link.is_keeper()) {
                 link.fail(self.now, id, &Ranges::of(number, number + 1));
                 link.need(self.now);
@@ -181,15 +173,9 @@ impl Replica {
         let Some(want) = link.fetch.want.take_if(|want| want.number == task.number) else { return };
 
         link.fetch.timeouts = if is_complete { 0 } else { link.fetch.timeouts + 1 };
-        // An earlier release is asked blindly, so it is no fault if it has nothing.
-        let was_asked_blindly = is_complete && link.is_legacy();
-        let is_excused = was_asked_blindly || end == WantEnd::Slow;
         if want.has_progress || end == WantEnd::Resumable {
             link.fetch.strikes = 0;
-            if link.is_legacy() {
-                link.fetch.retries = 0;
-            }
-        } else if !is_excused {
+        } else if end != WantEnd::Slow {
             link.fetch.want_at = now + ms(timers::WANT_BACKOFF.delay(link.fetch.strikes));
             link.fetch.strikes += 1;
         }

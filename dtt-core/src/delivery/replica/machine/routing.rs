@@ -79,7 +79,7 @@ impl Replica {
             return;
         }
 
-        let is_clear = |link: &Link| link.fetch.path.is_clear(now) && !link.is_legacy() && !link.is_leaf();
+        let is_clear = |link: &Link| link.fetch.path.is_clear(now) && !link.is_leaf();
         if let Some(peer) = self.links.active_peers(is_clear).pop() {
             self.routes.burst_at = Some(now);
             let task = self.new_task(peer);

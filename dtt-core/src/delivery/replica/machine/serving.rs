@@ -210,7 +210,7 @@ impl Replica {
             let has_settled = |(id, end): &(SessionId, u64)| self.index.backlog.has_settled(peer, id, *end);
             self.index.config.publish_only() && recent.iter().all(has_settled)
         };
-        let neighbors = self.links.peers(|link| link.is_neighbor() && !link.is_legacy() && !link.is_failing());
+        let neighbors = self.links.peers(|link| link.is_neighbor() && !link.is_failing());
         neighbors.into_iter().chain(self.watchers.peers()).filter(|peer| !is_informed(peer)).collect()
     }
 

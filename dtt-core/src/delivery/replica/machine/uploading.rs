@@ -109,7 +109,7 @@ impl Replica {
         let mut keepers = Vec::new();
         for (peer, link) in self.links.active_remote() {
             let has_answered = link.is_keeper() && link.has_answered(Subject::Messages, sync.stamp);
-            let sends_acks = link.accepts(&id) && !link.is_legacy() && !self.ledger.has_conflict(id, *peer);
+            let sends_acks = link.accepts(&id) && !self.ledger.has_conflict(id, *peer);
             if !has_answered || !sends_acks || !self.links.counts_for_sync(peer) {
                 continue;
             }

@@ -72,9 +72,9 @@ impl Replica {
             is_neighbor,
             digest: summary.digest(),
             own_end,
-            has_other_host: false,
+            first_reserved: false,
             has_earlier_ids,
-            wants_storing: false,
+            second_reserved: false,
             serial: None,
             wants_routes: self.takes_messages() || is_neighbor,
             wants_downloads: is_neighbor,
@@ -94,7 +94,7 @@ impl Replica {
                 // Of the sessions before this one, the watch covers only some.
                 open.own_from = Some(calls_from);
                 open.omits_receipts = omits_receipts;
-                open.ack_mode = Some(watch.ack_mode);
+                open.ack_mode = watch.ack_mode;
                 open.round = Some(round);
             }
         }
@@ -114,7 +114,7 @@ impl Replica {
     /// Takes in a frame of a watch. The last Haves of a watch that has ended still enter the ledger and the index.
     pub(crate) fn update(&mut self, task: TaskId, is_keeper: bool, update: Update) {
         match update {
-            Update::Hello(hello) => self.hello(task, hello, false),
+            Update::Hello(hello) => self.hello(task, hello),
             Update::Digests(_) => {}
             Update::Haves(haves, reply) => {
                 self.evict();
@@ -143,7 +143,7 @@ impl Replica {
     }
 
     /// A peer has responded, and so has accepted this node's clock.
-    pub(crate) fn hello(&mut self, task: TaskId, hello: Hello, is_legacy: bool) {
+    pub(in crate::delivery::replica) fn hello(&mut self, task: TaskId, hello: Hello) {
         let own_from = self.own_from();
 
         // The time of the newest session that the peer has dropped, if this node does not know that session.
@@ -162,7 +162,7 @@ impl Replica {
         let stamp = self.links.tick();
         let now = self.now;
         let Some(link) = self.watched(task) else { return };
-        link.connect(stamp, &hello, is_legacy, forgotten.map(|(_, at)| at));
+        link.connect(stamp, &hello, forgotten.map(|(_, at)| at));
         let misses_a_call = link.omits_acks_of(own_from);
         let misses_receipts = link.is_keeper() && link.watch().is_some_and(|watch| watch.omits_receipts);
         link.fetch.path.opened_at = Some(now);

@@ -297,7 +297,7 @@ impl Run<'_> {
     fn providers(&self, download: &Download) -> Vec<Provider> {
         let mut providers = Vec::new();
         let source = self.links.get(&download.source).filter(|link| link.is_neighbor() || link.is_connected());
-        // A release without a retransmission cache serves payloads that it does not offer.
+        // A member without a retransmission cache serves payloads that it does not offer.
         if let Some(link) = source.filter(|_| download.source != self.index.own.author) {
             let is_holder = download.is_held_by(&download.source, link);
             providers.push(Provider { peer: download.source, is_holder, share: Share::Full });

@@ -85,7 +85,7 @@ fn interrupt(swarm: &mut Swarm, reader: usize, keeper: usize) {
         keeper: Some(Capacity::UNLIMITED),
         forgotten: None,
         sends_caught_up: false,
-        takes_ack_mode: false,
+        takes_ack_mode: true,
         reports_downloads: false,
         accepts_unsigned: false,
     });

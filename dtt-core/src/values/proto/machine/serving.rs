@@ -3,7 +3,7 @@
 use super::{Handle, Machine};
 use crate::{
     base::ids::PeerId,
-    values::proto::{Interest, feed::Feed, link::LinkState},
+    values::proto::{Interest, feed::Feed},
     wire::v2::values::{Request, Role, Status, Update, WatchValues},
 };
 
@@ -15,11 +15,6 @@ impl Machine {
         let feed = Feed::new(number, watch);
         self.followers.add(peer, feed.prefixes());
         self.feeds.insert(peer, feed);
-        // The peer has restarted with a release that knows values.
-        if self.links.get(&peer).is_some_and(|link| link.state == LinkState::Unsupported) {
-            self.links.remove(&peer);
-            self.opened_for = None;
-        }
         self.is_changed = true;
         Handle { peer, number }
     }

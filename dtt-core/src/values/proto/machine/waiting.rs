@@ -42,13 +42,7 @@ impl Machine {
 
     /// What a catch-up has brought, once the replica has ended it.
     pub(crate) fn caught_up(&self, stamp: Stamp) -> Answer {
-        if self.declined_in >= stamp {
-            Answer::TableFull
-        } else if self.reconciled >= stamp {
-            Answer::Done
-        } else {
-            Answer::Unsupported
-        }
+        if self.declined_in >= stamp { Answer::TableFull } else { Answer::Done }
     }
 
     pub(crate) fn end_catch_up(&mut self, stamp: Stamp) {

@@ -73,18 +73,12 @@ impl Machine {
         self.links_revision
     }
 
-    /// Whether a neighbor of an earlier release may be all that connects this node to the other members.
-    fn follows_keepers(&self) -> bool {
-        self.follows() && self.links.active().any(|(_, link)| link.is_neighbor && link.state == LinkState::Unsupported)
-    }
-
     pub(super) fn report_demand(&mut self) {
         let writers = self.feeds.active().filter(|(_, feed)| feed.watch.wants_watch && self.follows_all());
         let demand = Demand {
             awaits_keepers: self.awaits_keepers(),
             awaits_named_keepers: self.awaits_named_keepers(),
             adds_up_keepers: self.adds_up_keepers(),
-            follows_keepers: self.follows_keepers(),
             writers: writers.take(MAX_WATCHED_BACK).map(|(peer, _)| *peer).collect(),
         };
         if self.demand != demand {
@@ -96,7 +90,7 @@ impl Machine {
     /// Opens a watch on each link of the link table.
     fn open_links(&mut self) {
         let filters = if self.follows_all() { Vec::new() } else { self.interest.filters().to_vec() };
-        let has_writes_for_keepers = self.awaits_keepers() || self.awaits_named_keepers() || self.follows_keepers();
+        let has_writes_for_keepers = self.awaits_keepers() || self.awaits_named_keepers();
         let wanted = WatchValues {
             follows: self.follows(),
             wants_watch: has_writes_for_keepers,
@@ -156,19 +150,12 @@ impl Machine {
         Some(link.request.clone())
     }
 
-    /// An earlier release resets the request. So does a node that has left the topic, but that node fails the link's other watch too.
-    pub(crate) fn watch_ended(&mut self, handle: Handle, was_reset: bool) {
-        let is_watching_us = self.feeds.contains_key(&handle.peer);
+    pub(crate) fn watch_ended(&mut self, handle: Handle) {
         let Some(link) = self.link(handle) else { return };
         link.watch = OpenWatch::default();
-        if was_reset && link.state == LinkState::Requested && !is_watching_us {
-            link.state = LinkState::Unsupported;
-            self.report_round(handle, self.stamp);
-        } else {
-            link.state = LinkState::Ended;
-            let report = Report::WatchEnded { peer: handle.peer, generation: link.generation };
-            self.effects.push(Effect::Report(report));
-        }
+        link.state = LinkState::Ended;
+        let report = Report::WatchEnded { peer: handle.peer, generation: link.generation };
+        self.effects.push(Effect::Report(report));
         self.is_changed = true;
     }
 
@@ -289,40 +276,25 @@ impl Machine {
     /// Adds the keys to a round that this leaf is about to write, or has written.
     fn fetch_own_keys(&self, link: &mut Link) {
         link.watch.look_up(self.lookups.values().copied());
-        if !self.refreshes() {
-            return;
-        }
-        if link.takes_filters() {
+        if self.refreshes() {
             link.watch.refresh(self.own_keys.iter().map(|key| (*key, self.table.rank(key).unwrap_or(Rank::LOWEST))));
-        } else {
-            link.watch.look_up(self.own_keys.iter().copied());
         }
     }
 
     fn note_reconciled(&mut self, handle: Handle, round: Stamp) {
         let Some(link) = self.link(handle) else { return };
+        let report = Report::Reconciled { peer: handle.peer, generation: link.generation, round, table: link.table() };
         if link.watch.needs_room.is_some() {
             self.declined_in = self.declined_in.max(round);
         }
         self.reconciled = self.reconciled.max(round);
-        self.report_round(handle, round);
+        self.effects.push(Effect::Report(report));
         self.is_changed = true;
     }
 
-    fn report_round(&mut self, handle: Handle, round: Stamp) {
-        let Some(link) = self.link(handle) else { return };
-        let report = Report::Reconciled { peer: handle.peer, generation: link.generation, round, table: link.table() };
-        self.effects.push(Effect::Report(report));
-    }
-
     pub(super) fn reconcile_again(&mut self) {
-        for handle in Vec::from_iter(self.links()) {
-            let Some(link) = self.link(handle) else { continue };
+        for link in self.links.values_mut() {
             link.watch.needs_round = true;
-            // A peer without values has nothing to add.
-            if link.state == LinkState::Unsupported {
-                self.report_round(handle, self.stamp);
-            }
         }
         self.is_changed = true;
     }

@@ -19,7 +19,6 @@ fn a_reconciliation_that_began_before_a_catch_up_does_not_answer_it() {
     assert_eq!((solo.requests(link), solo.rounds()), (vec![], vec![1]));
     solo.update(link, Update::Synced);
     assert_eq!((solo.requests(link), solo.rounds()), (vec![Request::Reconcile(None)], vec![5]));
-    assert_eq!([5, 6].map(|stamp| solo.0.caught_up(stamp)), [Answer::Done, Answer::Unsupported]);
 }
 
 #[test]
@@ -55,17 +54,6 @@ fn keepers_are_dialed_only_if_the_neighbors_cannot_answer_a_call() {
 }
 
 #[test]
-fn a_neighbor_of_an_earlier_release_makes_only_a_follower_watch_the_keepers() {
-    for (role, is_neighbor, follows_keepers) in [(MEMBER, true, true), (MEMBER, false, false), (JOB, true, false)] {
-        let mut solo = Solo::new(role);
-        let link = solo.open(1, is_neighbor, false);
-        solo.with(|it| it.watch_ended(link, true));
-        let demand = Report::Demand(Demand { follows_keepers: true, ..Demand::default() });
-        assert_eq!(solo.reports().contains(&demand), follows_keepers);
-    }
-}
-
-#[test]
 fn a_delivery_confirms_nothing_while_a_keeper_may_turn_up() {
     let mut solo = Solo::new(MEMBER);
     solo.change_links(|view| view.may_find_keeper = true);
@@ -85,7 +73,7 @@ fn a_write_is_not_stranded_while_the_node_is_isolated_or_a_watch_is_renewed() {
     solo.write(record("a", 1, 0));
     let call = solo.call(Goal::Sync);
     let link = solo.meet(1, MEMBER);
-    solo.with(|it| it.watch_ended(link, false));
+    solo.with(|it| it.watch_ended(link));
     assert_eq!(solo.answer(call), None);
 }
 

@@ -47,25 +47,14 @@ fn only_a_keeper_that_is_no_neighbor_is_asked_to_watch_back_and_only_while_this_
 }
 
 #[test]
-fn only_a_reset_of_the_request_by_a_peer_that_does_not_watch_this_node_shows_an_earlier_release() {
-    for (has_responded, is_watching, was_reset, is_earlier) in [
-        (false, false, true, true),
-        (false, false, false, false),
-        (false, true, true, false),
-        (true, false, true, false),
-    ] {
+fn a_watch_that_has_ended_answers_no_catch_up_and_waits_for_the_link_table() {
+    for has_responded in [false, true] {
         let mut solo = Solo::new(JOB);
         let link = if has_responded { solo.meet(1, MEMBER) } else { solo.dial(1) };
-        if is_watching {
-            solo.serve(1);
-        }
         solo.reports();
-        solo.with(|it| it.watch_ended(link, was_reset));
+        solo.with(|it| it.watch_ended(link));
         solo.catch_up(5);
-        let answers =
-            [1, 5].map(|round| Report::Reconciled { peer: [1; 32], generation: 0, round, table: Default::default() });
-        let failure = [Report::WatchEnded { peer: [1; 32], generation: 0 }];
-        assert_eq!(solo.reports(), if is_earlier { &answers[..] } else { &failure });
+        assert_eq!(solo.reports(), [Report::WatchEnded { peer: [1; 32], generation: 0 }]);
         assert_eq!(solo.with(|it| it.begin_watch(link)), None);
         let renewed = solo.dial(1);
         assert!(solo.with(|it| it.begin_watch(renewed)).is_some());

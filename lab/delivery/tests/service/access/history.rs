@@ -263,7 +263,7 @@ fn a_removal_for_a_stolen_key_stops_a_collection_that_is_under_way() {
 
 /// Such a keeper offers all that it has, and says so only at the start of a watch.
 #[test]
-fn a_keeper_like_that_of_release_5_is_asked_for_nothing_until_there_is_a_manifest() {
+fn a_keeper_that_offers_voided_messages_is_asked_for_nothing_until_there_is_a_manifest() {
     simulate(async |mut world| {
         let (machines, [owner, keeper, writer]) = team(&mut world, &[Role::Reader, Role::Writer]).await;
         owner.exit().await;

@@ -25,7 +25,6 @@ const WATCH: u8 = 7;
 struct Filter {
     have_frames: AtomicUsize,
     drops_gossip: AtomicBool,
-    /// As 0.1.8 does.
     always_needs_reply: AtomicBool,
 }
 
@@ -108,7 +107,7 @@ fn a_leaf_that_keeps_up_by_gossip_gets_no_haves() {
 }
 
 #[test]
-fn a_released_leaf_gets_the_have_that_its_flow_control_waits_for() {
+fn a_leaf_that_needs_a_reply_gets_each_have() {
     simulate(async |mut world| {
         let mut fleet = Fleet::new(&mut world, JOB).await;
         fleet.of_reader.always_needs_reply.store(true, Relaxed);

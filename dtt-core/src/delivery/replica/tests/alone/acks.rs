@@ -3,15 +3,12 @@
 use super::{fixtures::*, node::*};
 use crate::{
     delivery::replica::{Responder, Step},
-    wire::v2::replication::{AckMode, Frame, Hello, Update, Watch, WatchRequest},
+    wire::v2::replication::{AckMode, Frame, Update, Watch, WatchRequest},
 };
-
-const PROMPT_KEEPER: Hello = Hello { takes_ack_mode: true, ..KEEPER };
-const PROMPT_MEMBER: Hello = Hello { takes_ack_mode: true, ..PLAIN };
 
 #[test]
 fn an_author_that_waits_for_each_message_asks_only_in_its_watch() {
-    let mut node = Node::joined(defaults(), None, PROMPT_KEEPER);
+    let mut node = Node::joined(defaults(), None, KEEPER);
     assert_eq!(node.set_neighbor(2, true).request(2).ack_mode, AckMode::Prompt);
     for number in 0..3 {
         node.publish(number).confirm(session(0), number, 1).have(1, ack(session(0), number + 1));
@@ -21,7 +18,7 @@ fn an_author_that_waits_for_each_message_asks_only_in_its_watch() {
 
 #[test]
 fn the_second_message_without_a_wait_ends_prompt_acknowledgments_and_a_call_asks_again() {
-    for (hello, mode) in [(PROMPT_KEEPER, "PromptIfKeeper"), (PROMPT_MEMBER, "Prompt")] {
+    for (hello, mode) in [(KEEPER, "PromptIfKeeper"), (PLAIN, "Prompt")] {
         let mut node = Node::joined(defaults(), None, hello);
         node.publish(0).until(10).publish(1).publish(2).until(20).sync().until(30).publish(3).publish(4);
         assert_eq!(node.trace_of(&["acks"]), format!("10 acks 1 Batched, 20 acks 1 {mode}"));
@@ -29,10 +26,10 @@ fn the_second_message_without_a_wait_ends_prompt_acknowledgments_and_a_call_asks
 }
 
 #[test]
-fn beside_a_keeper_no_other_member_is_asked_and_an_earlier_release_never_is() {
-    let mut node = Node::joined(defaults(), None, PROMPT_KEEPER);
-    node.meet(2, PROMPT_MEMBER).meet(3, KEEPER).publish(0).publish(1);
-    assert_eq!(node.trace_of(&["acks 2", "acks 3"]), "0 acks 2 Batched");
+fn beside_a_keeper_no_other_member_is_asked() {
+    let mut node = Node::joined(defaults(), None, KEEPER);
+    node.meet(2, PLAIN).publish(0).publish(1);
+    assert_eq!(node.trace_of(&["acks 2"]), "0 acks 2 Batched");
     assert_eq!(node.confirm(session(0), 1, 2).trace_of(&["acks"]), "0 acks 1 PromptIfKeeper");
 }
 
@@ -80,7 +77,7 @@ fn a_request_that_follows_its_message_gets_the_acknowledgment_at_once() {
 #[test]
 fn a_keeper_is_offered_nothing_if_it_has_stored_every_message() {
     for (confirmed, offers) in [(span(0, 3), 0), (span(0, 2), 1), (span(1, 3), 1)] {
-        let mut node = Node::joined(defaults(), None, PROMPT_KEEPER);
+        let mut node = Node::joined(defaults(), None, KEEPER);
         let (task, ..) = node.serve(1, &watch());
         assert_eq!(node.publish(0).have(1, ack(session(0), 1)).haves(task).len(), 1, "a new session is announced");
         node.publish(1).publish(2).have(1, Have { confirmed, ..ack(session(0), 3) });

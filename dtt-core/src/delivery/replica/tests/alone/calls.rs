@@ -1,6 +1,6 @@
 //! `confirm`, which is call 1, and `sync`, which is call 2.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use super::{fixtures::*, node::*};
 use crate::{
@@ -37,10 +37,10 @@ fn the_listed_keepers_are_dialed_at_once_if_too_few_neighbors_are_keepers_and_el
         (PLAIN, 0, "0 watch 5"),
         (KEEPER, 0, "1000 watch 5"),
         (KEEPER, 1, "1000 watch 5"),
-        // The neighbor's release needs a new watch for the round that lets it add up with another keeper.
-        (KEEPER, 2, "0 end watch 1, 0 watch 5, 0 watch 1"),
+        // A round lets the neighbor add up with another keeper.
+        (KEEPER, 2, "0 round 1, 0 watch 5"),
     ] {
-        assert_eq!(author(neighbor).confirm(own(), 0, stores).until(2000).trace(), trace);
+        assert_eq!(author(neighbor).confirm(own(), 0, stores).until(2000).trace_of(&["watch", "round"]), trace);
     }
     let mut node = Node::joined(DeliveryConfig::builder().gap_wait(Duration::from_secs(2)).build(), None, KEEPER);
     node.list([5]).publish(0).confirm(own(), 0, 1);
@@ -83,7 +83,7 @@ fn the_keepers_are_dialed_at_once_if_the_neighbor_has_given_the_message_up() {
 fn a_delivery_confirms_when_the_dial_to_the_keeper_has_failed() {
     let mut node = author(PLAIN);
     node.have(1, ack(own(), 1)).confirm(own(), 0, 0).until(700).end_watch(5);
-    assert_eq!(node.trace(), "0 watch 5, 700 call 1 true");
+    assert_eq!(node.trace(), "0 acks 1 PromptIfKeeper, 0 watch 5, 700 call 1 true");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn sync_reconciles_anew_and_waits_for_what_the_sources_name() {
     let (mut node, id) = (Node::plain(), session(2));
     node.sync().until(100).hello(1, PLAIN).have(1, offer(id, 1, 0)).synced(1);
     node.until(150).respond(1, id, 0).until(190).input(Replica::run);
-    assert_eq!(node.trace(), "0 end watch 1, 0 watch 1, 100 want 1: 0..1, 150 message 0, 190 call 2 true");
+    assert_eq!(node.trace(), "0 round 1, 100 want 1: 0..1, 150 message 0, 190 call 2 true");
 }
 
 #[test]
@@ -172,40 +172,6 @@ fn a_conflict_in_the_present_session_is_told_once() {
     node.have(1, forked(own())).have(1, ack(session_at(0, -1), 1));
     assert_eq!([node.replica.take_conflict(), node.replica.take_conflict()], [true, false]);
     assert_eq!([1, 2].map(|name| node.replica.conflicts_with(peer(name), &ack(own(), 1))), [true, false]);
-}
-
-#[test]
-fn an_earlier_release_is_asked_about_each_awaited_message_until_it_has_acknowledged_it() {
-    let mut node = Node::plain();
-    node.meet_legacy(3, KEEPER).publish(0).publish(1).confirm(own(), 1, 2);
-    let task = node.watch(3);
-    assert_eq!([3, 9].map(|name| node.replica.awaited(&peer(name))), [[(own(), 1)].into(), BTreeSet::new()]);
-    node.input(|replica| replica.acknowledged(task, true, (own(), 1)));
-    assert_eq!((node.replica.awaited(&peer(3)), node.replica.is_watching(task)), (BTreeSet::new(), true));
-
-    for number in 2..70 {
-        node.publish(number);
-    }
-    node.have(1, ack(own(), 68)).sync().input(|replica| replica.cancel(CallId(1)));
-    let numbers = |name| node.replica.awaited(&peer(name)).into_iter().map(|(_, number)| number).collect::<Vec<_>>();
-    assert_eq!([numbers(1), numbers(3)], [vec![68, 69], [0].into_iter().chain(2..65).collect()]);
-    assert!(!node.replica.is_watching(task));
-}
-
-#[test]
-fn an_earlier_release_gets_the_positions_of_the_newest_sessions_and_the_messages_by_age() {
-    let (mut node, [first, second]) = (Node::plain(), [session(2), session(3)]);
-    node.have(1, Have { marks: vec![(1, 900), (3, 700)], ..claim(first, 3, 0) }).have(1, claim(second, 2, 100));
-    node.gossip(second, 0).gossip(session(4), 1);
-    assert_eq!(node.replica.positions(1), (vec![(second, span(1, 2), 2)], 700));
-    assert_eq!(node.replica.positions(9), (vec![(second, span(1, 2), 2), (first, span(0, 3), 3)], 13_000));
-    let mut younger = |age, count| {
-        let mut found = node.replica.younger_than(age, count);
-        [first, second].map(|id| found.remove(&id))
-    };
-    assert_eq!(younger(700, 0), [None, Some(span(0, 2))]);
-    assert_eq!(younger(701, 0), [Some(span(1, 3)), Some(span(0, 2))]);
-    assert_eq!(younger(0, 2), [None, Some(span(0, 1))]);
 }
 
 #[test]

@@ -56,21 +56,6 @@ fn calls_share_the_next_round_and_none_takes_a_round_that_began_before_it() {
 }
 
 #[test]
-fn an_earlier_release_gets_a_new_watch_only_when_its_last_round_has_ended() {
-    let mut node = Node::plain();
-    node.sync_as(2).hello(1, PLAIN).until(10).sync_as(3).until(50).synced(1).until(90).reconcile(1, PLAIN);
-    let expected = "0 end watch 1, 0 watch 1, 50 call 2 true, 50 end watch 1, 50 watch 1, 90 call 3 true";
-    assert_eq!(node.trace(), expected);
-}
-
-#[test]
-fn an_earlier_release_keeps_its_watch_until_the_upload_has_ended() {
-    let mut node = Node::keeper();
-    node.sync_as(2).hello(1, UPLOADING).sync_as(3).synced(1).trace();
-    assert_eq!(node.until(50).send(1, Update::CaughtUp).trace(), "50 call 2 true, 50 end watch 1, 50 watch 1");
-}
-
-#[test]
 fn a_canceled_call_changes_nothing_for_another() {
     let mut node = member();
     node.sync_as(2).sync_as(3).input(|replica| replica.cancel(CallId(3)));
@@ -329,11 +314,9 @@ fn a_paused_node_catches_up_on_values_with_its_neighbors_alone() {
 #[test]
 fn the_links_that_the_values_demand_stay_open_until_the_demand_ends() {
     let writers = BTreeSet::from([peer(5)]);
-    for (demand, is_needed) in [
-        (Demand { awaits_keepers: true, ..Demand::default() }, true),
-        (Demand { follows_keepers: true, ..Demand::default() }, false),
-        (Demand { writers, ..Demand::default() }, false),
-    ] {
+    for (demand, is_needed) in
+        [(Demand { awaits_keepers: true, ..Demand::default() }, true), (Demand { writers, ..Demand::default() }, false)]
+    {
         let mut node = member();
         assert!(node.list([5]).replica.link_view().may_find_keeper, "the keeper was not tried");
         assert!(node.demand(demand).replica.link_view().may_find_keeper, "it is being dialed");
@@ -345,13 +328,6 @@ fn the_links_that_the_values_demand_stay_open_until_the_demand_ends() {
         );
         assert_eq!(node.demand(Demand::default()).until(70_000).link(5), None);
     }
-}
-
-#[test]
-fn a_keeper_that_is_followed_for_values_is_dialed_when_it_advertises_itself_again() {
-    let mut node = member();
-    node.list([5]).demand(Demand { follows_keepers: true, ..Demand::default() }).end_watch(5).trace();
-    assert_eq!(node.until(50).list([5]).trace(), "50 watch 5");
 }
 
 #[test]

@@ -185,7 +185,7 @@ pub(super) fn link_in<'a>(
 ) -> &'a mut Link {
     let link = links.open(peer(name));
     link.dial(1, 1);
-    link.connect(1, hello, false, None);
+    link.connect(1, hello, None);
     match state {
         LinkState::Dialing => _ = links.renew(&peer(name)),
         LinkState::Reconciling => {}
@@ -193,13 +193,4 @@ pub(super) fn link_in<'a>(
         LinkState::Unreachable => links.back_off(now, &peer(name)),
     }
     links.open(peer(name))
-}
-
-/// The link to a reconciled peer of a release that sends no Haves.
-pub(super) fn legacy_link<'a>(links: &'a mut Links, name: u8, hello: &Hello) -> &'a mut Link {
-    let link = links.open(peer(name));
-    link.dial(1, 1);
-    link.connect(1, hello, true, None);
-    link.end_round(0, 1, None);
-    link
 }

@@ -38,7 +38,7 @@ fn leaf() -> Node {
 #[test]
 fn enough_answers_of_distant_keepers_confirm_a_message_without_a_watch() {
     let mut node = author();
-    assert_eq!(node.confirm(own(), 0, 2).until(100).trace(), "0 ask 6 about 0, 0 ask 5 about 0");
+    assert_eq!(node.confirm(own(), 0, 2).until(100).trace(), "0 acks 1 Batched, 0 ask 6 about 0, 0 ask 5 about 0");
     assert_eq!(answer(&mut node, 5, Some(ack(own(), 1))), "");
     assert_eq!(answer(&mut node, 6, Some(ack(own(), 1))), "100 call 1 true");
     assert_eq!(node.until(9000).trace(), "");

@@ -189,16 +189,12 @@ fn a_keeper_that_has_settled_a_message_may_still_get_it_from_gossip() {
 }
 
 #[test]
-fn a_silent_keeper_is_not_waited_for_if_it_may_refuse_unsigned_messages_or_sends_no_haves() {
+fn a_silent_keeper_is_not_waited_for_if_it_may_refuse_unsigned_messages() {
     let mut author = Author::new(SessionId { signed: false, ..session(0) }, true, true);
     author.meet(1, true);
     assert_eq!(author.state(9000), State::Stranded);
     author.hear(1000, 1, &claim(author.id, 1, 0));
     assert_eq!(author.state(9000), State::Pending);
-
-    let mut author = Author::plain();
-    legacy_link(&mut author.links, 1, &KEEPER);
-    assert_eq!(author.state(9000), State::Stranded);
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn a_new_neighbor_does_not_shorten_the_backoff_of_a_dial_that_is_under_way() {
 fn the_frames_of_a_watch_that_was_replaced_change_no_link() {
     let mut node = Node::plain();
     let old = node.watch(1);
-    node.sync().trace();
+    assert_eq!(node.end_watch(1).until(200).trace_of(&["watch"]), "200 watch 1");
     node.input(|replica| {
         replica.update(old, false, Update::Hello(PLAIN));
         replica.update(old, false, Update::Haves(vec![offer(session(2), 1, 0)], Default::default()));
@@ -212,7 +212,7 @@ fn behind_a_weaker_neighbor_each_advertisement_and_each_sync_cause_one_visit() {
 #[test]
 fn behind_a_weaker_neighbor_a_keeper_advertises_itself_a_second_after_it_has_fetched_an_old_message() {
     let detached = Some(Detached { root: [0; 32], length: 9 });
-    for (neighbor, age, is_fetched, payload, is_advertised) in [
+    for (neighbor, age, is_fetched, payload, advertises) in [
         (PLAIN, 701, true, None, true),
         (PLAIN, 700, true, None, false),
         (PLAIN, 701, false, None, false),
@@ -224,7 +224,7 @@ fn behind_a_weaker_neighbor_a_keeper_advertises_itself_a_second_after_it_has_fet
         let arrival = if is_fetched { Arrival::Response(node.want(1).0) } else { Arrival::Gossip };
         node.receive(&Verified { payload, ..node.verified(id, 0) }, arrival);
         node.until(2000).commit();
-        assert_eq!(advertised(node.until(9000), task), Vec::from_iter(is_advertised.then_some(11_300)));
+        assert_eq!(advertised(node.until(9000), task), Vec::from_iter(advertises.then_some(11_300)));
     }
 }
 

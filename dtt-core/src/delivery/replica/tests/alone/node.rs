@@ -20,7 +20,7 @@ pub(super) const PLAIN: Hello = Hello {
     keeper: None,
     forgotten: None,
     sends_caught_up: false,
-    takes_ack_mode: false,
+    takes_ack_mode: true,
     reports_downloads: false,
     accepts_unsigned: false,
 };
@@ -41,7 +41,7 @@ pub(super) struct Node {
     /// The last watch and the last Want to each peer.
     watches: BTreeMap<u8, (TaskId, bool)>,
     wants: BTreeMap<u8, (TaskId, BTreeMap<SessionId, Ranges>, Duration)>,
-    /// The last question about one message to each keeper. If `None`, the keepers are of a release that resets those.
+    /// The last question about one message to each keeper. If `None`, the keepers give no answer to those.
     pub(super) queries: Option<BTreeMap<u8, TaskId>>,
     keepers: BTreeMap<u8, bool>,
     tasks: BTreeMap<u64, String>,
@@ -256,12 +256,12 @@ impl Node {
         self.send(name, Update::Hello(hello))
     }
 
-    /// The peer ends a round as a release before 7 does, so its next round needs a new watch.
+    /// The peer ends a round, and says nothing of its search, so it is no witness.
     pub(super) fn synced(&mut self, name: u8) -> &mut Self {
         self.send(name, Update::Synced(None))
     }
 
-    /// The peer ends a round, and takes a follow-up.
+    /// The peer ends a round, and states its search.
     pub(super) fn answer(&mut self, name: u8, search: SearchStatus) -> &mut Self {
         self.send(name, Update::Synced(Some(search)))
     }
@@ -277,14 +277,6 @@ impl Node {
 
     pub(super) fn meet(&mut self, name: u8, hello: Hello) -> &mut Self {
         self.set_neighbor(name, true).reconcile(name, hello)
-    }
-
-    /// The new neighbor is of a release that sends no Haves.
-    pub(super) fn meet_legacy(&mut self, name: u8, hello: Hello) -> &mut Self {
-        self.set_neighbor(name, true).request(name);
-        let task = self.watch(name);
-        self.input(|replica| replica.hello(task, hello, true));
-        self.synced(name)
     }
 
     pub(super) fn have(&mut self, name: u8, have: Have) -> &mut Self {
@@ -410,10 +402,10 @@ pub(super) fn watch() -> Watch {
         digest: None,
         own_end: None,
         only_authors: None,
-        has_other_host: false,
+        first_reserved: false,
         wants_downloads: false,
         has_earlier_ids: false,
-        wants_storing: false,
+        second_reserved: false,
         serial: None,
         wants_routes: false,
         ack_mode: Default::default(),

@@ -154,7 +154,7 @@ fn a_full_field_of_acknowledgments_adds_and_a_shorter_one_replaces() {
         &Have { confirmed: span(298, 400), trimmed: span(1, 2), settled: 3, ..claim(id, 400, 0) },
         &published,
     );
-    assert_eq!([0, 1, 299, 300].map(|number| known.covers(number)), [false, true, true, false]);
+    assert_eq!((&known.trimmed, &known.confirmed), (&span(1, 2), &span(298, 300)));
     known.update(6, &Have { confirmed: evens(64), settled: 3, ..claim(id, 400, 0) }, &published);
     assert_eq!((&known.confirmed, known.end, known.advanced_at), (&evens(64).with(&span(298, 300)), 400, Some(5)));
     known.update(7, &Have { confirmed: evens(63), settled: 4, ..claim(id, 400, 0) }, &published);
@@ -162,16 +162,13 @@ fn a_full_field_of_acknowledgments_adds_and_a_shorter_one_replaces() {
 }
 
 #[test]
-fn a_peer_is_asked_for_what_it_holds_and_an_earlier_release_for_anything() {
+fn a_peer_is_asked_for_what_it_holds() {
     let (known, unknown, wanted) = (session(2), session(3), span(0, 9));
     let mut links = no_links();
     let link = links.open(peer(1));
     link.fetch.offers.insert(known, Offer { held: span(1, 5), failed: span(0, 2), ..Offer::default() });
     assert_eq!([known, unknown].map(|id| link.offered(&id, &wanted)), [span(2, 5), none()]);
     assert_eq!([known, unknown].map(|id| link.has_promised(&id, &wanted)), [true, false]);
-    let link = legacy_link(&mut links, 1, &PLAIN);
-    assert_eq!([known, unknown].map(|id| link.offered(&id, &wanted)), [span(2, 9), span(0, 9)]);
-    assert!(!link.has_promised(&known, &wanted));
     links.back_off(0, &peer(1));
     let link = links.open(peer(1));
     assert_eq!([known, unknown].map(|id| link.offered(&id, &wanted)), [none(), none()]);
@@ -238,16 +235,13 @@ fn a_failed_watch_waits_a_quarter_of_the_outage_and_at_most_2_seconds_if_it_is_n
 }
 
 #[test]
-fn only_a_keepers_log_and_an_earlier_release_are_asked_again_for_what_they_did_not_send() {
-    for (hello, is_legacy, unlogged, retry_at) in [
-        (PLAIN, false, none(), None),
-        (PLAIN, true, span(0, 2), Some(4050)),
-        (KEEPER, false, span(0, 1), Some(4050)),
-        (KEEPER, false, span(0, 2), None),
-    ] {
+fn only_a_keepers_log_is_asked_again_for_what_it_did_not_send() {
+    for (hello, unlogged, retry_at) in
+        [(PLAIN, none(), None), (KEEPER, span(0, 1), Some(4050)), (KEEPER, span(0, 2), None)]
+    {
         let mut link = Link::default();
         link.dial(1, 1);
-        link.connect(1, &hello, is_legacy, None);
+        link.connect(1, &hello, None);
         link.fetch.retries = 2;
         link.fetch.offers.insert(session(2), Offer { unlogged, ..Offer::default() });
         link.fail(50, session(2), &span(0, 2));

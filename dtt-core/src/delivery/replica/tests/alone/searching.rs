@@ -78,7 +78,7 @@ fn a_witness_has_ended_its_search_before_this_one_began_and_has_reached_the_dht_
 }
 
 #[test]
-fn an_earlier_release_is_no_witness_and_a_witness_that_is_no_neighbor_is_joined() {
+fn a_peer_that_states_no_search_is_no_witness_and_a_witness_that_is_no_neighbor_is_joined() {
     let mut node = newcomer(Lookup::Running, &[2, 3]);
     node.meet(1, KEEPER).until(100).hello(2, PLAIN).answer(2, ESTABLISHED);
     assert_eq!(node.trace_of(&["search"]), "100 end search by 2");

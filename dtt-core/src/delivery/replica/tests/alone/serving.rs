@@ -10,7 +10,7 @@ use crate::{
     store::{LogIndex, Stored},
     wire::v2::{
         Detached,
-        replication::{Capacity, Hello, Update, Watch},
+        replication::{Capacity, Update, Watch},
     },
 };
 
@@ -159,7 +159,7 @@ fn a_keeper_says_its_limits_and_watches_up_to_64_peers_back() {
     let job = DeliveryConfig::builder().publish_only(true).build();
     for mut node in [Node::plain(), Node::joined(job, Some(new_log()), KEEPER)] {
         let hello = node.serve(2, &Watch { own_end: Some((0, 1)), ..watch() }).1;
-        assert_eq!((hello, node.trace().as_str()), (Hello { takes_ack_mode: true, ..PLAIN }, ""));
+        assert_eq!((hello, node.trace().as_str()), (PLAIN, ""));
     }
 }
 
@@ -205,7 +205,7 @@ fn a_closing_node_waits_for_its_peers_only_within_3_seconds_of_a_message() {
     for (now, is_verified, expected) in [(2999, true, vec![1, 9]), (3000, true, vec![]), (0, false, vec![])] {
         let mut node = Node::plain();
         let (task, _, wakeups) = node.serve(9, &watch());
-        node.meet_legacy(3, PLAIN).meet(4, PLAIN).end_watch(4).have(1, claim(session(2), 1, 0));
+        node.meet(4, PLAIN).end_watch(4).have(1, claim(session(2), 1, 0));
         if is_verified {
             node.gossip(session(2), 0);
         }
@@ -252,7 +252,7 @@ fn a_message_to_neighbors_is_delivered_without_a_have() {
 #[test]
 fn flow_control_covers_the_neighbors_that_send_haves_if_there_is_a_cache() {
     let mut node = Node::plain();
-    node.have(1, claim(session(2), 1, 0)).until(1000).reconcile(2, PLAIN).meet_legacy(3, PLAIN);
+    node.have(1, claim(session(2), 1, 0)).until(1000).reconcile(2, PLAIN);
     assert_eq!(node.flows, [(1, Flow::Buffered)]);
     assert_eq!(Node::joined(DeliveryConfig::builder().log_size(0).build(), None, PLAIN).flows, []);
 }

@@ -9,7 +9,7 @@ fn a_void_message_is_left_out_of_the_offers_until_it_counts_again() {
         let (mut node, id) = (Node::joined(defaults(), Some(new_log()), neighbor), session(2));
         let (task, ..) = node.serve(9, &watch());
         node.have(1, claim(id, 2, 0)).gossip(id, 0).gossip(id, 1).frames(task);
-        for (now, is_voided, held, is_advertised) in [
+        for (now, is_voided, held, advertises) in [
             (0, false, None, false),
             (2000, true, Some(span(1, 2)), false),
             (4000, true, None, false),
@@ -18,7 +18,7 @@ fn a_void_message_is_left_out_of_the_offers_until_it_counts_again() {
             node.until(now).input(|replica| replica.set_voided(id, 0, is_voided));
             assert_eq!(node.until(now + 999).replica.next_update(task).map(|(it, _)| held_of(it)), held);
             // Logs behind a weaker member have given the message up, and an advertisement makes them visit.
-            assert_eq!(node.until(now + 1000).frames(task).len(), usize::from(is_advertised));
+            assert_eq!(node.until(now + 1000).frames(task).len(), usize::from(advertises));
         }
     }
 }

@@ -151,20 +151,11 @@ fn a_newcomer_waits_only_a_second_for_what_precedes_its_first_reconciliation() {
 }
 
 #[test]
-fn a_message_without_a_have_waits_for_the_gap_wait_unless_its_sender_sends_none() {
+fn a_message_without_a_have_waits_for_the_gap_wait() {
     let id = session_at(2, -9000);
     let mut node = Node::plain();
     node.gossip(id, 3).until(1000).end_watch(2).until(6000);
     assert_eq!(node.trace(), "1000 watch 2, 1200 watch 2, 5000 message 3");
-
-    let mut node = Node::alone(defaults(), None);
-    node.set_neighbor(1, true)
-        .gossip(id, 3)
-        .until(200)
-        .meet_legacy(1, PLAIN)
-        .until(1000)
-        .gossip(session_at(3, -9000), 5);
-    assert_eq!(node.until(2000).trace_of(FETCHES), "200 message 3, 1100 message 5");
 }
 
 #[test]
@@ -248,31 +239,6 @@ fn a_keeper_is_asked_again_after_a_doubling_backoff_and_another_member_only_afte
     node.have(1, offer(id, 1, 0)).until(1000).end_want(1, WantEnd::Complete).have(1, offer(id, 1, 0)).until(9000);
     node.have(1, claim(id, 1, 0)).have(1, offer(id, 1, 0));
     assert_eq!(node.trace_of(FETCHES), "300 want 1: 0..1, 9000 want 1: 0..1");
-}
-
-#[test]
-fn an_earlier_release_is_asked_blindly_and_is_at_no_fault_if_it_has_nothing() {
-    let (mut node, id) = (Node::joined(waiting(60), None, PLAIN), session(2));
-    node.meet_legacy(3, PLAIN).have(1, claim(id, 2, 0)).until(1000).end_want(3, WantEnd::Complete);
-    node.until(2000).end_want(3, WantEnd::Failed).until(3000).respond(3, id, 0).end_want(3, WantEnd::Complete);
-    let trace = "300 want 3: 0..2, 2000 want 3: 0..2, 2150 want 3: 0..2, 3000 message 0, 4000 want 3: 1..2";
-    assert_eq!(node.until(9000).trace_of(FETCHES), trace);
-}
-
-#[test]
-fn a_message_from_an_earlier_release_has_the_age_of_its_timestamp_unless_a_have_has_measured_it() {
-    for (is_measured, age, trace) in
-        [(false, 13_000, ""), (false, 12_999, "0 replayed 1"), (true, 13_000, "0 message 1")]
-    {
-        let (mut node, id) = (Node::plain(), session_at(2, -9000));
-        node.meet_legacy(3, PLAIN);
-        if is_measured {
-            node.have(1, claim(id, 1, 19_000));
-        }
-        let verified = Verified { sent_ms: node.unix_ms() - age, ..node.verified(id, 1) };
-        node.receive(&verified, Arrival::Response(node.watch(3)));
-        assert_eq!(node.trace_of(FETCHES), trace);
-    }
 }
 
 #[test]
