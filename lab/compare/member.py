@@ -88,7 +88,11 @@ class Program:
 
     def start_node(self, options: str, key: str | None) -> dict[str, Any]:
         secret_key = dtt.SecretKey(bytes.fromhex(key)) if key else None
-        self.node = blocking.Node(dtt.NodeConfig(secret_key=secret_key).with_options(options)).start()
+        config = dtt.NodeConfig(secret_key=secret_key).with_options(options)
+        # The stories time `close`, and close authors that are alone. Before 0.2.0, closing waits for no acknowledgment.
+        if hasattr(config.topics.delivery, "confirm_on_close"):
+            config = config.with_options("delivery.confirm_on_close=false")
+        self.node = blocking.Node(config).start()
         return {"node_id": str(self.node.id), "addresses": list(self.node.address.ip_addresses)}
 
     def join(self, ticket: str, role: str, timeout: float) -> None:

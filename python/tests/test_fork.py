@@ -16,7 +16,7 @@ HEAD = """
 import asyncio, os, signal, sys, warnings, dtt
 from dtt import blocking
 warnings.simplefilter("ignore", DeprecationWarning)
-config = dtt.Testnet.node_config_for(sys.argv[1].split(","))
+config = dtt.Testnet.node_config_for(sys.argv[1].split(",")).with_options("delivery.confirm_on_close=false")
 
 def in_child(run):
     pid = os.fork()

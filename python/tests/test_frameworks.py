@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import PATIENCE, eventually, run_program
+from conftest import PATIENCE, CarelessTestnet, eventually, run_program
 
 import dtt
 from dtt import blocking
@@ -42,7 +42,7 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def testnet() -> Iterator[dtt.Testnet]:
     """The guide's programs share the names of their topics, so each test has its own DHT."""
-    with dtt.Testnet(4) as testnet:
+    with CarelessTestnet(4) as testnet:
         yield testnet
 
 

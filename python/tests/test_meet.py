@@ -19,7 +19,7 @@ PEER = """
 import asyncio, sys, dtt
 
 async def main(mine, others, bootstrap):
-    config = dtt.Testnet.node_config_for(bootstrap.split(","))
+    config = dtt.Testnet.node_config_for(bootstrap.split(",")).with_options("delivery.confirm_on_close=false")
     async with dtt.Node(config) as node, node.join("interpreters", secret=b"shared") as topic:
         await topic.joined(120)
         async def say():
@@ -276,7 +276,8 @@ def test_the_quick_start_of_the_package_runs(testnet: dtt.Testnet) -> None:
         "import asyncio, dtt\n"
         "async def main():\n"
         "    async with dtt.Testnet() as net:\n"
-        "        async with dtt.Node(net.node_config()) as node, node.join('my-topic', secret=b'...') as topic:\n"
+        "        config = net.node_config().with_options('delivery.confirm_on_close=false')\n"
+        "        async with dtt.Node(config) as node, node.join('my-topic', secret=b'...') as topic:\n"
         "            await topic.broadcast(b'hello')\n"
         "            async for event in topic:\n"
         "                print(event)\n"

@@ -65,7 +65,7 @@ import dtt, dtt.blocking
 
 WANTED = {signal.SIGTERM, signal.SIGHUP, signal.SIGINT, signal.SIGUSR1, signal.SIGRTMIN}
 logging.getLogger("dtt").setLevel(logging.DEBUG)
-config = dtt.Testnet.node_config_for(sys.argv[2:])
+config = dtt.Testnet.node_config_for(sys.argv[2:]).with_options("delivery.confirm_on_close=false")
 with dtt.blocking.Node(config) as node, dtt.blocking.Node(config) as other:
     topic = node.join("daemon", secret="s", log=sys.argv[1])
     theirs = other.join(topic.ticket(addresses=True))

@@ -1,7 +1,7 @@
 """How far ``dtt sub --log`` has printed.
 
-The engine's resuming subscriber cannot serve here: the command prints cursors and its own node's messages, and its first run may begin
-at a time or a count.
+The engine's resuming subscriber cannot serve here: the command prints cursors and its own node's messages, and its first run
+may begin at a time or a count.
 """
 
 from __future__ import annotations
@@ -81,7 +81,9 @@ class CursorFile:
             self.cursor = _options.cursor(_files.text(saved) or "")
         except argparse.ArgumentTypeError:
             path = _files.shown(self._path)
-            raise OSError(f"the cursor file {path} has no cursor; delete it, and some messages are printed again") from None
+            raise OSError(
+                f"the cursor file {path} has no cursor; delete it, and some messages are printed again"
+            ) from None
         # With a fixed width, each save is one write in place. A full disk shows here, before anything is printed.
         if content != self._record():
             _files.replace(self._path, self._record(), 0o600)
