@@ -131,7 +131,7 @@ class Topic(BaseTopic):
             hers.joined()
 
             hers.set("doors/front", "open")
-            hers.set("doors/front", "closed")
+            hers.set("doors/front", "closed", stores=0)  # waits until a member has it
 
             doors = his.values("doors/+")
             print(doors["doors/front"].content)  # prints: b'closed'
