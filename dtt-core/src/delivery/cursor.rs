@@ -99,13 +99,7 @@ impl Reader {
 
     /// Reads until the topic closes or the subscriber is dropped. `live` has the events that the log does not record.
     pub(crate) async fn follow(mut self, live: Events, gap_wait: Duration) {
-        let queue = self.queue.clone();
-        // A read of the file waits while the node is suspended, and must not outlast the subscriber.
-        tokio::select! {
-            biased;
-            () = queue.closed() => {}
-            _ = self.follow_until_end(live, gap_wait) => {}
-        }
+        self.follow_until_end(live, gap_wait).await;
     }
 
     async fn follow_until_end(&mut self, mut live: Events, gap_wait: Duration) -> Option<()> {

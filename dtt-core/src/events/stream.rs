@@ -4,13 +4,14 @@ use std::{
     collections::VecDeque,
     fmt,
     pin::Pin,
-    sync::{Arc, Weak},
+    sync::{Arc, Mutex, Weak},
     task::{Context, Poll},
 };
 
 use futures_util::Stream;
 
 use super::{event::Event, feed::Feed, queue::Queue};
+use crate::base::sync::Unpoisoned;
 
 /// An opaque handle that keeps its owner alive.
 pub(crate) type Keep = Arc<dyn Send + Sync>;
@@ -25,8 +26,8 @@ pub struct Events {
     queue: Arc<Queue>,
     /// Set if the log saves this subscriber's position.
     feed: Option<Arc<dyn Feed>>,
-    /// Whether the subscriber began after the last commit of `log.reader`.
-    is_named_reader: bool,
+    /// Set if the subscriber began after the last commit of `log.reader`. The content is dropped when the subscriber closes.
+    named_reader: Option<Mutex<Option<Keep>>>,
     _keep: Option<Keep>,
 }
 
@@ -39,7 +40,7 @@ impl fmt::Debug for Events {
 
 impl Events {
     pub(crate) fn new(queue: Arc<Queue>, keep: Option<Keep>) -> Self {
-        Self { queue, feed: None, is_named_reader: false, _keep: keep }
+        Self { queue, feed: None, named_reader: None, _keep: keep }
     }
 
     pub(crate) fn with_feed(mut self, feed: Arc<dyn Feed>) -> Self {
@@ -47,8 +48,8 @@ impl Events {
         self
     }
 
-    pub(crate) fn of_named_reader(mut self) -> Self {
-        self.is_named_reader = true;
+    pub(crate) fn of_named_reader(mut self, while_open: Keep) -> Self {
+        self.named_reader = Some(Mutex::new(Some(while_open)));
         self
     }
 
@@ -104,13 +105,16 @@ impl Events {
     /// Not for programs: whether the subscriber began after the last commit of `log.reader`.
     #[doc(hidden)]
     pub fn is_named_reader(&self) -> bool {
-        self.is_named_reader
+        self.named_reader.is_some()
     }
 
     /// Ends this queue alone: no further event comes into it, and events that are in it can still be read. A caller
     /// that waits for an event is woken. The topic stays open until this value is dropped.
     pub fn close(&self) {
         self.queue.close();
+        if let Some(while_open) = &self.named_reader {
+            while_open.lock().unpoisoned().take();
+        }
     }
 
     /// Whether the topic or the queue is closed. There may still be events to read.

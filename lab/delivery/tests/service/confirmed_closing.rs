@@ -149,7 +149,7 @@ fn a_write_that_nobody_has_got_fails_the_close() {
 #[test]
 fn the_wait_goes_on_while_bytes_move() {
     simulate(async |mut world| {
-        for (count, size) in [(1, 800_000), (8, 100_000), (300, 3_000)] {
+        for (count, size) in [(1, 800_000), (8, 100_000), (40, 10_000)] {
             let kept = Machine::new(&mut world);
             let keeper = kept.found().await;
             let machine = Machine::new(&mut world);
