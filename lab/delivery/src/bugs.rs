@@ -27,10 +27,14 @@ pub(crate) enum Bug {
     CommitSavesNothing,
     /// A reader with a position begins at the end of its log.
     ReaderStartsAtEnd,
+    /// The first subscriber of a topic with a log begins at the present, as in 0.1.12.
+    FirstSubscriberStartsAtPresent,
+    /// `close` waits for no acknowledgment, and succeeds, as in 0.1.12.
+    CloseSkipsWait,
 }
 
 impl Bug {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 13] = [
         Self::DamagedLogSkipsFlush,
         Self::FullLogSkipsFlush,
         Self::SmallLogServesNothing,
@@ -42,6 +46,8 @@ impl Bug {
         Self::LaggedEndsHistory,
         Self::CommitSavesNothing,
         Self::ReaderStartsAtEnd,
+        Self::FirstSubscriberStartsAtPresent,
+        Self::CloseSkipsWait,
     ];
 
     pub(crate) fn named(name: &str) -> Option<Self> {

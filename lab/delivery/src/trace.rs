@@ -273,6 +273,8 @@ pub(crate) struct Process {
     /// When it began to close its node, and when that returned.
     pub(crate) closing: Option<Duration>,
     pub(crate) closed: Option<Duration>,
+    /// Whether that call has succeeded.
+    pub(crate) has_closed_well: bool,
     /// When it was last paused, suspended or resumed.
     pub(crate) interrupted: Option<Duration>,
     /// When each `NeighborUp` came, and whom those events named. `joined` and the samples overlook a neighbor that goes at once.
@@ -290,6 +292,8 @@ pub(crate) struct Process {
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
     pub(crate) cursor: Vec<(Duration, Seen)>,
+    /// Set if it has a log and no `log.reader`: the events that its first subscriber has handled. `plain` is then a later subscriber.
+    pub(crate) resumed: Option<Vec<(Duration, Seen)>>,
     /// The events of a steady reader. Their times say nothing about when the node had them.
     pub(crate) steady: Vec<(Duration, Seen)>,
     /// The events of the reader that `log.reader` names, and how many of them its last finished `commit` covers.

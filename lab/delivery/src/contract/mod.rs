@@ -3,8 +3,10 @@
 //! The checker of the guarantees follows the manual, so a fault that the manual describes as design passes there. This checker shares
 //! neither its model nor its exemptions. It judges by what the disks and the subscribers have, and accepts only the contract's own exceptions.
 
+mod closing;
 mod facts;
 mod reading;
+mod resuming;
 mod slowness;
 mod storing;
 #[cfg(test)]
@@ -34,7 +36,9 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
         violations
             .extend(reading::incomplete_history(facts, process).or_else(|| reading::lost_in_sleep(facts, process)));
         violations.extend(slowness::false_miss(facts, process));
+        violations.extend(closing::unacknowledged(facts, process));
     }
+    violations.extend((0..scenario.members.len()).filter_map(|machine| resuming::skipped(facts, machine)));
     violations.extend(trace.calls.iter().filter_map(|call| slowness::failed_request(facts, call)));
     violations
 }

@@ -69,6 +69,22 @@ impl Program {
         topic.cursor_before(0).and_then(|end| topic.subscribe_after(end)).expect("there is a log")
     }
 
+    pub(super) fn subscribe_first(&self, topic: &Topic) -> Events {
+        if self.bug == Some(Bug::FirstSubscriberStartsAtPresent) {
+            drop(topic.subscribe());
+        }
+        topic.subscribe()
+    }
+
+    /// Returns whether the call has succeeded.
+    pub(super) async fn call_close(&self, node: &Node) -> bool {
+        let skips_wait = self.bug == Some(Bug::CloseSkipsWait);
+        if skips_wait {
+            node.end_close_wait();
+        }
+        node.close().await.is_ok() || skips_wait
+    }
+
     pub(super) async fn call_commit(&self, topic: &Topic, cursor: u64) -> Result<()> {
         if self.bug == Some(Bug::CommitSavesNothing) { Ok(()) } else { topic.commit(cursor).await }
     }

@@ -3,6 +3,7 @@
 mod access;
 mod bugs;
 mod position;
+mod resuming;
 mod values;
 
 use std::{
@@ -138,13 +139,15 @@ impl Program {
         *lock(&self.open) = Some((node.clone(), topic.clone()));
         let trace::Process { reads_live, reads_log, .. } = lock(&self.trace).processes[self.process];
         let cursor = reads_log.then(|| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log"));
+        let resumed = self.subscribe_and_resume(&topic);
         let live = (reads_live || self.member.steady_pace.is_some()).then(|| topic.subscribe());
         let reading = async {
             tokio::join!(
                 self.read(live),
                 self.read_log(cursor),
                 self.read_recovered(recovered),
-                self.read_and_commit(&topic)
+                self.read_and_commit(&topic),
+                self.read_resumed(resumed)
             )
         };
         let watching = async { tokio::join!(self.watch(&topic, false), self.watch(&topic, true)) };
@@ -303,8 +306,11 @@ impl Program {
                 }
                 Command::Close => {
                     lock(&self.trace).processes[self.process].closing = Some(self.start.elapsed());
-                    let _ = node.close().await;
-                    return lock(&self.trace).processes[self.process].closed = Some(self.start.elapsed());
+                    let has_closed_well = self.call_close(node).await;
+                    let process = &mut lock(&self.trace).processes[self.process];
+                    process.closed = Some(self.start.elapsed());
+                    process.has_closed_well = has_closed_well;
+                    return;
                 }
                 Command::Join(peer) => self.join_peer(topic, peer).await,
                 Command::Answer(messages) => {

@@ -24,6 +24,8 @@ impl Member {
         set("delivery.publish_only", &self.only_publishes);
         if self.skips {
             set("delivery.slow_members", &"skip");
+            // A member that leaves slow members behind waits for nobody when it closes, either.
+            set("delivery.confirm_on_close", &false);
         }
         if self.small_cache {
             set("delivery.log_size", &SMALL_CACHE);
