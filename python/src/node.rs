@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::mpsc, thread, time::Duration};
 
-use dtt_core::{JoinOptions, PositionOwner};
+use dtt_core::JoinOptions;
 use dtt_embed::join_target::Joining;
 use pyo3::{IntoPyObjectExt, prelude::*, types::PyDict};
 
@@ -22,9 +22,9 @@ use crate::{
 /// How often the exit looks for a signal while the nodes close.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A running node, and whose position its subscribers move in a log.
+/// A running node, and whether its first subscribers resume from the position in a log.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Node(Engine<dtt_core::Node>, PositionOwner);
+pub(crate) struct Node(Engine<dtt_core::Node>, bool);
 
 /// Checks the options of a node.
 #[pyfunction]
@@ -38,8 +38,7 @@ pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool, resum
     let config = node_config(config)?;
     let config = if has_lasting_key { config } else { config.with_temporary_key() };
     let spawn = async { dtt_core::Node::spawn(config).await.map_err(Fault::of_start) };
-    let owner = if resumes { PositionOwner::Program } else { PositionOwner::Nobody };
-    Ok(Call::begin(spawn, move |py, node| Ok(Py::new(py, Node(Engine::new(node), owner))?.into_any()))?)
+    Ok(Call::begin(spawn, move |py, node| Ok(Py::new(py, Node(Engine::new(node), resumes))?.into_any()))?)
 }
 
 /// A folder's absolute path, and the id of the node that runs on it. Creates the folder and its key if they are missing.
@@ -87,7 +86,7 @@ impl Node {
         given: &Bound<'_, PyDict>,
     ) -> PyResult<Call> {
         let (node, place) = (self.0.get()?.clone(), join_target::place(place, secret)?);
-        let mut options = JoinOptions::default().position_owner(self.1).options(given_limits(given)?);
+        let mut options = JoinOptions::default().resumes(self.1).options(given_limits(given)?);
         let timeout = timeout.map(|timeout| seconds("timeout", timeout)).transpose()?;
         let (nick, status) = shown;
         let nick = nick.map(|nick| text(&nick, "nick")).transpose()?;

@@ -59,18 +59,6 @@ fn bare_size_readings(text: &str) -> Option<String> {
     Some(format!("{count} means {count} bytes, not {count} {unit}; write {count}B or {count}{unit}"))
 }
 
-/// Not for programs: whose position in the log the first subscriber resumes from, and moves.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum PositionOwner {
-    /// A program that uses the library.
-    #[default]
-    Program,
-    /// `dtt sub`.
-    Command,
-    /// The first subscriber is like one of a topic without a log.
-    Nobody,
-}
-
 settings! {
     /// The log, which stores a topic's messages on disk. Protocol version 1 has none.
     LogConfig, LogConfigBuilder builds LogConfig = std::convert::identity;
@@ -103,15 +91,24 @@ settings! {
     hidden {
         is_keep_given: bool;
         is_size_given: bool;
-        position_owner: PositionOwner;
+        ignores_resume_point: bool;
     }
 }
 
 /// Compares the values, so a default that a program has given equals one that the program has left unset.
 impl PartialEq for LogConfig {
     fn eq(&self, other: &Self) -> bool {
-        let Self { keep, size, lock_wait, outbox, path, reader, is_keep_given: _, is_size_given: _, position_owner: _ } =
-            self;
+        let Self {
+            keep,
+            size,
+            lock_wait,
+            outbox,
+            path,
+            reader,
+            is_keep_given: _,
+            is_size_given: _,
+            ignores_resume_point: _,
+        } = self;
         (keep, size, lock_wait, outbox, path, reader)
             == (&other.keep, &other.size, &other.lock_wait, &other.outbox, &other.path, &other.reader)
     }
@@ -119,12 +116,13 @@ impl PartialEq for LogConfig {
 
 #[cfg_attr(not(feature = "net"), allow(dead_code, reason = "such a build opens no log"))]
 impl LogConfig {
-    pub(crate) fn position_owner(&self) -> PositionOwner {
-        self.position_owner
+    /// Whether the first subscriber is like one of a topic without a log.
+    pub(crate) fn ignores_resume_point(&self) -> bool {
+        self.ignores_resume_point
     }
 
-    pub(crate) fn with_position_owner(self, position_owner: PositionOwner) -> Self {
-        Self { position_owner, ..self }
+    pub(crate) fn ignoring_resume_point(self, ignores_resume_point: bool) -> Self {
+        Self { ignores_resume_point, ..self }
     }
 
     /// Raises each limit that the program has not given to the one that a keeper has saved, as a line `key=value`.

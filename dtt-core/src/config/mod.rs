@@ -25,8 +25,6 @@ pub(crate) use delivery::MAX_PAYLOAD;
 pub use delivery::{DeliveryConfig, DeliveryConfigBuilder, SlowMembers};
 pub use dht::{DhtConfig, DhtConfigBuilder};
 pub use key_file::{key_warning, parse_key_file};
-#[doc(hidden)]
-pub use log::PositionOwner;
 pub use log::{LogConfig, LogConfigBuilder};
 pub(crate) use log::{ambiguous_argument, ambiguous_limit};
 pub use merge::{

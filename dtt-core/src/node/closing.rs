@@ -12,7 +12,7 @@ use futures_util::{FutureExt, future::join_all};
 use iroh::protocol::Router;
 use tokio::sync::watch;
 
-use super::timers;
+use super::{config::NodeConfig, timers};
 use crate::{
     base::{
         closing::{Closing, Stages},
@@ -43,6 +43,8 @@ enum Stage {
 /// Closes one node. It does not keep the node alive, and still works after the node's last handle is gone.
 pub(super) struct NodeCloser {
     close_timeout: Duration,
+    /// Whether the node has a folder or a fixed port, which its successor would need.
+    has_fixed_place: bool,
     runtime: Spawner,
     stage: watch::Sender<Stage>,
     /// The topics that are being opened, are open or are closing.
@@ -55,12 +57,13 @@ pub(super) struct NodeCloser {
 
 impl NodeCloser {
     pub(super) fn new(
-        close_timeout: Duration,
+        config: &NodeConfig,
         shut_down: impl Fn() + Send + Sync + 'static,
         release_folder: impl Fn() + Send + Sync + 'static,
     ) -> Arc<Self> {
         let closer = Arc::new(Self {
-            close_timeout,
+            close_timeout: config.close_timeout(),
+            has_fixed_place: config.dir().is_some() || config.bind_addresses().iter().any(|it| it.port() != 0),
             runtime: Spawner::current(),
             stage: watch::Sender::new(Stage::Open),
             topics: Mutex::default(),
@@ -263,14 +266,22 @@ pub fn close_all_nodes() -> Vec<Error> {
 /// Waits for a port that a closing node of this process still holds, so that a program can restart its node.
 pub(super) async fn until_free(address: SocketAddr) {
     let begin = Instant::now();
-    while may_be_restart(begin) && is_taken(address) {
+    while is_taken(address) && make_way(begin) {
         sleep(timers::PORT_POLL_INTERVAL).await;
     }
 }
 
-/// Whether a node that began to start at that time should still wait for what a closing node of this process may hold.
-pub(super) fn may_be_restart(begin: Instant) -> bool {
-    begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && nodes().iter().any(|node| node.may_release_ports())
+/// A node that began to start at that time finds its port or its folder taken. Returns whether the node should still wait, because a closing
+/// node of this process may be the holder. Such a holder waits for no acknowledgment any longer, as when its topic is joined again.
+pub(super) fn make_way(begin: Instant) -> bool {
+    let mut closing = nodes();
+    closing.retain(|node| node.may_release_ports());
+    for node in closing.iter().filter(|node| node.has_fixed_place) {
+        for topic in node.topics().iter().filter(|topic| topic.has_begun()) {
+            topic.end_wait();
+        }
+    }
+    begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && !closing.is_empty()
 }
 
 pub(crate) fn is_taken(address: SocketAddr) -> bool {

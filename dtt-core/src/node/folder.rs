@@ -63,7 +63,8 @@ impl Folder {
 
         let began = Instant::now();
         while let Err(error) = folder.lock().await {
-            let is_waiting = began.elapsed() < config.topics().log().lock_wait() || closing::may_be_restart(began);
+            let is_restart = error.is_log_locked() && closing::make_way(began);
+            let is_waiting = began.elapsed() < config.topics().log().lock_wait() || is_restart;
             if !error.is_log_locked() || !is_waiting {
                 return Err(error);
             }

@@ -5,7 +5,7 @@ use iroh::EndpointId;
 use super::options::Options;
 use crate::{
     access::Sources,
-    config::{PositionOwner, TopicConfig},
+    config::TopicConfig,
     requests::{Handler, Request},
     wire::RotationHandle,
 };
@@ -24,7 +24,7 @@ pub struct JoinOptions {
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(crate) has_accents: bool,
     pub(crate) access: Sources,
-    pub(crate) position_owner: PositionOwner,
+    pub(crate) ignores_resume_point: bool,
 }
 
 impl JoinOptions {
@@ -98,10 +98,10 @@ impl JoinOptions {
         self
     }
 
-    /// Not for programs: lets the command open a program's log without moving that program's position.
+    /// Not for programs: whether the first subscriber resumes. The command must not move the position in a program's log.
     #[doc(hidden)]
-    pub fn position_owner(mut self, owner: PositionOwner) -> Self {
-        self.position_owner = owner;
+    pub fn resumes(mut self, resumes: bool) -> Self {
+        self.ignores_resume_point = !resumes;
         self
     }
 

@@ -159,7 +159,21 @@ impl Merge {
     }
 
     pub(super) fn note_unreadable(&mut self) {
-        self.failed_reads = if self.log.is_failing() { self.failed_reads.saturating_add(1) } else { 0 };
+        if !self.log.is_failing() {
+            return;
+        }
+
+        let was_unreadable = self.is_unreadable();
+        self.failed_reads = self.failed_reads.saturating_add(1);
+        if self.is_unreadable() && !was_unreadable {
+            self.push(Event::Lagged(None));
+        }
+    }
+
+    /// A failing disk must not stop the delivery. So the live events go ahead then, and the backlog comes late. A single read may fail
+    /// just because the writer is opening the file again.
+    fn is_unreadable(&self) -> bool {
+        self.failed_reads > 1
     }
 
     pub(super) fn note_handled(&mut self, count: u64) {
@@ -231,9 +245,7 @@ impl Merge {
         if self.position >= on_disk {
             return Some(Need::Nothing);
         }
-        // The backlog comes late then, but a failing disk must not stop the delivery. One read may fail just because the writer is
-        // opening the file again.
-        if self.failed_reads > 1 && !self.waiting.is_empty() && self.queue.has_room_for_live() {
+        if self.is_unreadable() && !self.waiting.is_empty() && self.queue.has_room_for_live() {
             self.release(0);
             return None;
         }

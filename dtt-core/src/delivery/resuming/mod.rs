@@ -32,7 +32,7 @@ use self::merge::{Merge, Need};
 use super::timers::{self, ms};
 use crate::{
     base::{sync::Unpoisoned, time::sleep},
-    config::{PositionOwner, TopicConfig},
+    config::TopicConfig,
     events::{Event, Feed, Queue, Subscribers},
     store::Log,
 };
@@ -57,7 +57,7 @@ impl Resumer {
         config: &TopicConfig,
         own: EndpointId,
     ) -> Option<Arc<Self>> {
-        if config.log().reader().is_some() || config.log().position_owner() == PositionOwner::Nobody {
+        if config.log().reader().is_some() || config.log().ignores_resume_point() {
             return None;
         }
 
@@ -188,7 +188,7 @@ impl Feed for Resumer {
         };
         // Without the lock, since the topic's task must not wait for the disk.
         if handled.is_some_and(|cursor| self.log.advance_resume_point(cursor)) {
-            self.log.journal_resume_points();
+            self.log.journal_resume_point();
         }
     }
 }

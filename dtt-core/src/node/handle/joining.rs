@@ -295,7 +295,7 @@ impl Node {
             None => own.clone(),
         };
         let config = self.inner.config.limit_neighbors(options.options.clone().over(config));
-        let log = config.log().clone().with_position_owner(options.position_owner);
+        let log = config.log().clone().ignoring_resume_point(options.ignores_resume_point);
         let config = config.to_builder().log(log).build();
         config.check_role()?;
         platform::check_topic(&config)?;

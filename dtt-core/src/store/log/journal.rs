@@ -1,14 +1,14 @@
 //! The write-ahead log of a node's own messages and values. Nobody else has them yet, so each is handed to the operating system before it is
 //! published. That costs no fsync, and survives the process. The journal is emptied when the database has all of it.
 //!
-//! The readers' resume points take the same way, for the same reason.
+//! The reader's resume point takes the same way, for the same reason.
 
 use std::{
     io,
     path::{Path, PathBuf},
 };
 
-use super::position::ResumePoints;
+use super::position::ResumePoint;
 use crate::{
     base::random,
     store::{
@@ -35,21 +35,21 @@ pub(super) struct Journal {
     pub(super) last: u64,
     /// The serial number of the last change of values that it covers.
     pub(super) last_value: u64,
-    /// The newest resume points that it has got since the last commit.
-    resume_points: Option<ResumePoints>,
+    /// The newest resume point that it has got since the last commit.
+    resume_point: Option<ResumePoint>,
 }
 
 #[derive(Debug)]
 pub(super) enum Journaled {
     Entry(Entry),
     Value(ValueRow),
-    ResumePoints(ResumePoints),
+    ResumePoint(ResumePoint),
 }
 
 impl Journaled {
     fn from_bytes(bytes: Vec<u8>) -> Option<Self> {
-        if let Some(points) = ResumePoints::from_bytes(&bytes) {
-            return Some(Self::ResumePoints(points));
+        if let Some(point) = ResumePoint::from_bytes(&bytes) {
+            return Some(Self::ResumePoint(point));
         }
         ValueRow::from_bytes(&bytes).map(Self::Value).or_else(|| Entry::from_bytes(bytes).map(Self::Entry))
     }
@@ -122,7 +122,7 @@ impl Journal {
             },
             None => None,
         };
-        Ok((Self { path, file, named, last: 0, last_value: 0, resume_points: None }, recovered))
+        Ok((Self { path, file, named, last: 0, last_value: 0, resume_point: None }, recovered))
     }
 
     /// Makes the file anew if it is not open or not in its place, provided that the database has all of it up to `on_disk`. Returns the
@@ -169,10 +169,10 @@ impl Journal {
         appended
     }
 
-    /// Appends the points, if the disk takes them. Otherwise they wait for the next commit, and a crash repeats some messages.
-    pub(super) fn note_resume_points(&mut self, key: &LogKey, points: ResumePoints) {
-        self.resume_points = Some(points);
-        if let Err(error) = self.append(key, &[points.to_bytes()]) {
+    /// Appends the point, if the disk takes it. Otherwise it waits for the next commit, and a crash repeats some messages.
+    pub(super) fn note_resume_point(&mut self, key: &LogKey, point: ResumePoint) {
+        self.resume_point = Some(point);
+        if let Err(error) = self.append(key, &[point.to_bytes()]) {
             tracing::debug!(target: "dtt::topic", %error, "the journal does not take the reader's position");
         }
     }
@@ -182,7 +182,12 @@ impl Journal {
     }
 
     /// Empties the journal if it is committed. Records that survive a failure here replay as harmless duplicates.
-    pub(super) fn checkpoint(&mut self, key: &LogKey, on_disk: OnDisk, committed: ResumePoints) -> io::Result<()> {
+    pub(super) fn checkpoint(
+        &mut self,
+        key: &LogKey,
+        on_disk: OnDisk,
+        committed: Option<ResumePoint>,
+    ) -> io::Result<()> {
         let is_committed = self.is_within(on_disk);
         if let Some(file) = self.file.as_mut().filter(|file| file.len() > 0 && is_committed)
             && file.is_in_place()
@@ -190,10 +195,9 @@ impl Journal {
             file.truncate()?;
 
             // A reader usually handles a message during the very commit that writes the message.
-            let mut points = committed;
-            points.merge(self.resume_points.take().unwrap_or_default(), u64::MAX);
-            if points != committed {
-                self.note_resume_points(key, points);
+            let is_ahead = |point: &ResumePoint| Some(point.cursor) > committed.map(|it| it.cursor);
+            if let Some(point) = self.resume_point.take().filter(is_ahead) {
+                self.note_resume_point(key, point);
             }
         }
         Ok(())

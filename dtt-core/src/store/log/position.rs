@@ -5,7 +5,7 @@ use std::sync::{Mutex, atomic::AtomicU64};
 use bytes::{Buf, BufMut};
 use serde::{Deserialize, Serialize};
 
-use crate::{base::timeline::Millis, config::PositionOwner, store::files::schema::Name, wire::LogKey};
+use crate::{base::timeline::Millis, store::files::schema::Name, wire::LogKey};
 
 /// The position of the reader that `log.reader` names.
 #[derive(Debug)]
@@ -45,46 +45,45 @@ pub(crate) struct ResumePoint {
     pub(crate) since: Millis,
 }
 
-/// The command has a point of its own, so that looking at a program's log takes no message from that program.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ResumePoints {
-    pub(super) program: Option<ResumePoint>,
-    pub(super) command: Option<ResumePoint>,
-}
+/// The first byte of a journal's record with a [`ResumePoint`]. No entry and no value begins with this bit.
+const RESUME_POINT: u8 = 64;
 
-/// The first byte of a journal's record with [`ResumePoints`]. No entry and no value begins with this bit.
-const RESUME_POINTS: u8 = 64;
-
-impl ResumePoints {
-    pub(super) fn of(&mut self, owner: PositionOwner) -> Option<&mut Option<ResumePoint>> {
-        match owner {
-            PositionOwner::Program => Some(&mut self.program),
-            PositionOwner::Command => Some(&mut self.command),
-            PositionOwner::Nobody => None,
-        }
-    }
-
-    /// Takes in points that were noted elsewhere. `last` is the last position that those points can have in common with this log: a
-    /// later one was never on disk, and is assigned anew.
-    pub(super) fn merge(&mut self, other: Self, last: u64) {
-        for (own, other) in [(&mut self.program, other.program), (&mut self.command, other.command)] {
-            let Some(other) = other else { continue };
-            let cursor = other.cursor.min(last);
-            let point = own.get_or_insert(ResumePoint { cursor, ..other });
-            point.cursor = point.cursor.max(cursor);
-        }
+impl ResumePoint {
+    /// Brings `own` up to this point, which was noted elsewhere. `last` is the last position that the point can have in common with the
+    /// log: a later one was never on disk, and is assigned anew.
+    pub(super) fn merge_into(self, own: &mut Option<Self>, last: u64) {
+        let cursor = self.cursor.min(last);
+        let point = own.get_or_insert(Self { cursor, ..self });
+        point.cursor = point.cursor.max(cursor);
     }
 
     /// `spec/files.md` has the format.
     pub(super) fn to_bytes(self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        bytes.put_u8(RESUME_POINTS);
-        bytes.extend(postcard::to_allocvec(&self).unwrap_or_default());
+        bytes.put_u8(RESUME_POINT);
+        bytes.put_u64_le(self.cursor);
+        bytes.put_i64_le(self.since);
         bytes
     }
 
     pub(super) fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
-        bytes.try_get_u8().ok().filter(|kind| *kind == RESUME_POINTS)?;
-        postcard::from_bytes(bytes).ok()
+        bytes.try_get_u8().ok().filter(|kind| *kind == RESUME_POINT)?;
+        Some(Self { cursor: bytes.try_get_u64_le().ok()?, since: bytes.try_get_i64_le().ok()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resume_point_has_fixed_bytes_and_a_shortened_one_is_refused() {
+        let point = ResumePoint { cursor: 258, since: -2 };
+        let bytes = [64, 2, 1, 0, 0, 0, 0, 0, 0, 254, 255, 255, 255, 255, 255, 255, 255];
+        assert_eq!(point.to_bytes(), bytes);
+        assert_eq!(ResumePoint::from_bytes(&bytes), Some(point));
+        for length in 0..bytes.len() {
+            assert_eq!(ResumePoint::from_bytes(&bytes[..length]), None);
+        }
     }
 }

@@ -9,7 +9,7 @@ use super::{
     cursors::Runs,
     journal::{self, Journal, Journaled},
     migration,
-    position::{NamedPosition, ResumePoint, ResumePoints},
+    position::{NamedPosition, ResumePoint},
     topic_log::{Log, Progress, State, Status},
 };
 use crate::{
@@ -58,7 +58,6 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
     let log = Arc::new(Log {
         work: file.work(),
         position: config.reader().as_ref().map(|reader| NamedPosition::new(reader, &key)),
-        position_owner: config.position_owner(),
         first_reach: Default::default(),
         file,
         key,
@@ -164,10 +163,10 @@ impl Recovery<'_> {
             for mut record in records {
                 record.follows_damage |= std::mem::take(&mut follows_damage);
                 let entry = match record.value {
-                    Journaled::ResumePoints(points) => {
+                    Journaled::ResumePoint(point) => {
                         // Whether the damage has cost a message shows only at the next message.
                         follows_damage = record.follows_damage;
-                        log.update_progress(|progress| progress.resume_points.merge(points, on_disk));
+                        log.update_progress(|progress| point.merge_into(&mut progress.resume_point, on_disk));
                         continue;
                     }
                     Journaled::Entry(entry) => entry,
@@ -272,9 +271,10 @@ impl Recovery<'_> {
             let state = &mut *self.log.lock();
             // The other process has gone on from the file's time, so the suspension would make its entries too old.
             loaded.loaded_ms = self.log.running_ms();
-            let saved_points = loaded.progress.resume_points;
-            loaded.progress.resume_points.merge(state.progress.resume_points, was_on_disk);
-            loaded.unwritten.progress |= loaded.progress.resume_points != saved_points;
+            if let Some(point) = state.progress.resume_point.filter(|it| Some(*it) != loaded.progress.resume_point) {
+                point.merge_into(&mut loaded.progress.resume_point, was_on_disk);
+                loaded.unwritten.progress = true;
+            }
             loaded.values.resume(std::mem::take(&mut state.values));
             // These fields describe this process, so the file cannot supply them: where the log ended when this process opened the log, the
             // confirmed clock, the damage counted so far, and a pending request to close or delete.
@@ -345,9 +345,8 @@ impl Recovery<'_> {
         }
 
         if lacks_progress && bounds.is_some() && !is_format_1 {
-            // The resume points are lost with the record. Without any, a reader would begin anew, and skip its backlog in silence.
-            let point = Some(ResumePoint { cursor: last, since: self.log.now(&state) });
-            state.progress.resume_points = ResumePoints { program: point, command: point };
+            // The resume point is lost with the record. Without one, a reader would begin anew, and skip its backlog in silence.
+            state.progress.resume_point = Some(ResumePoint { cursor: last, since: self.log.now(&state) });
             state.progress.lagged_at = Some(last);
             state.unwritten.progress = true;
         }

@@ -15,7 +15,7 @@ const MAX_JOURNAL_BYTES: u64 = 128 << 10;
 impl Log {
     /// `None` if nobody has subscribed in an earlier run.
     pub(crate) fn resume_point(&self) -> Option<ResumePoint> {
-        *self.lock().progress.resume_points.of(self.position_owner)?
+        self.lock().progress.resume_point
     }
 
     /// The program has subscribed for the first time. It is owed the messages from `reach` before the log was opened.
@@ -23,15 +23,14 @@ impl Log {
         {
             let state = &mut *self.lock();
             let since = self.now(state) - self.running_ms() as Millis - reach;
-            let Some(point) = state.progress.resume_points.of(self.position_owner) else { return };
             // Another process may have subscribed during a suspension.
-            if point.is_none() {
-                *point = Some(ResumePoint { cursor, since });
+            if state.progress.resume_point.is_none() {
+                state.progress.resume_point = Some(ResumePoint { cursor, since });
                 *self.first_reach.lock().unpoisoned() = Some(reach);
             }
             state.unwritten.progress = true;
         }
-        self.journal_resume_points();
+        self.journal_resume_point();
         // Losing a later point only repeats messages. Losing this one would skip some, so it is worth a flush.
         self.work.notify_one();
     }
@@ -39,7 +38,7 @@ impl Log {
     /// Moves the point in memory. The next commit saves it. Returns whether the point has moved.
     pub(crate) fn advance_resume_point(&self, cursor: u64) -> bool {
         let state = &mut *self.lock();
-        let Some(Some(point)) = state.progress.resume_points.of(self.position_owner) else { return false };
+        let Some(point) = &mut state.progress.resume_point else { return false };
         // A pending entry may have got another position during a suspension.
         if cursor <= point.cursor || !state.runs.has(cursor) {
             return false;
@@ -50,11 +49,11 @@ impl Log {
         true
     }
 
-    /// Lets the points survive the process.
-    pub(crate) fn journal_resume_points(&self) {
+    /// Lets the point survive the process.
+    pub(crate) fn journal_resume_point(&self) {
         let mut journal = self.journal.lock().unpoisoned();
-        let points = self.lock().progress.resume_points;
-        journal.note_resume_points(&self.key, points);
+        let Some(point) = self.resume_point() else { return };
+        journal.note_resume_point(&self.key, point);
         if journal.len() >= MAX_JOURNAL_BYTES {
             self.work.notify_one();
         }
@@ -63,7 +62,7 @@ impl Log {
     /// A member has accepted this node's clock for the first time in this run. A point that was dated by a wrong clock is dated again.
     pub(super) fn redate_resume_point(&self, state: &mut State) {
         let opened_at = self.now(state) - self.running_ms() as Millis;
-        let Some(Some(point)) = state.progress.resume_points.of(self.position_owner) else { return };
+        let Some(point) = &mut state.progress.resume_point else { return };
         point.since = match *self.first_reach.lock().unpoisoned() {
             Some(reach) => opened_at - reach,
             // The first subscription was before this run, whatever the clock said then.

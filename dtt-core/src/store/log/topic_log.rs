@@ -17,7 +17,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use super::{
     cursors::Runs,
     journal::Journal,
-    position::{NamedPosition, ResumePoints},
+    position::{NamedPosition, ResumePoint},
     retention::{Retention, Time},
     value_index::ValueIndex,
 };
@@ -31,7 +31,6 @@ use crate::{
         timeline::Millis,
         trailing,
     },
-    config::PositionOwner,
     store::{
         budget::Budget,
         files::{
@@ -68,9 +67,7 @@ pub(crate) struct Log {
     pub(super) is_outbox: bool,
     /// The option `log.reader`.
     pub(super) position: Option<NamedPosition>,
-    /// Whose resume point this process reads and moves.
-    pub(super) position_owner: PositionOwner,
-    /// Set if this run has created that point: how far the point reaches back from the opening of the log. Locked after `state`.
+    /// Set if this run has created the resume point: how far the point reaches back from the opening of the log. Locked after `state`.
     pub(super) first_reach: Mutex<Option<Millis>>,
     pub(crate) clock: MessageClock,
     /// Held for a step of the writer, and locked before all else.
@@ -165,7 +162,7 @@ pub(crate) struct Progress {
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) has_caught_up_on_values: Option<bool>,
     #[serde(deserialize_with = "trailing::or_default")]
-    pub(super) resume_points: ResumePoints,
+    pub(super) resume_point: Option<ResumePoint>,
 }
 
 /// What this node has written, and no member has confirmed.

@@ -276,7 +276,7 @@ impl Writer {
     /// Commits all pending changes. On failure they stay pending.
     pub(super) fn commit_with(&self, write: impl FnOnce(Changes) -> Result<()>) -> Result<Commit> {
         let values_on_disk = self.log.status.borrow().values_on_disk;
-        let (unwritten, values, mut changes, last, points) = {
+        let (unwritten, values, mut changes, last, point) = {
             let state = &mut *self.log.lock();
             let has_values = state.values.serial > values_on_disk;
             let has_sessions = !state.held.sessions.is_empty() || !state.unwritten.sessions.is_empty();
@@ -290,7 +290,7 @@ impl Writer {
             state.note_unconfirmed(&unwritten.sessions);
             let changes = self.changes(state, &unwritten);
             let last = OnDisk { position: state.runs.last(), value: state.values.serial };
-            (unwritten, std::mem::take(&mut state.values.unwritten), changes, last, state.progress.resume_points)
+            (unwritten, std::mem::take(&mut state.values.unwritten), changes, last, state.progress.resume_point)
         };
 
         changes.values = self.log.values().seal(&values);
@@ -313,7 +313,7 @@ impl Writer {
             return Err(problem);
         }
 
-        if let Err(error) = self.log.journal.lock().unpoisoned().checkpoint(&self.log.key, last, points) {
+        if let Err(error) = self.log.journal.lock().unpoisoned().checkpoint(&self.log.key, last, point) {
             self.log.note_refused_write(&error.into());
         }
         self.note_written(unwritten, last.position);

@@ -151,3 +151,16 @@ async fn a_reader_whose_queue_ends_finds_the_topic_closed() {
     assert_eq!(within(5, next).await, None);
     assert_eq!(*looks.saw.lock().unwrap(), None, "when its queue ended");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_node_that_waits_for_an_acknowledgment_makes_way_for_its_successor() {
+    let testnet = Testnet::new().unwrap();
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
+    let config = || Testnet::node_config_for(testnet.bootstrap()).bind_addresses(vec![address]).build();
+    let old = Node::spawn(config()).await.unwrap();
+    join(&old, "alone").await.broadcast("for nobody").await.unwrap();
+    drop(old);
+
+    // A start waits 10 s for its port, and the old node would wait 30 s.
+    Node::spawn(config()).await.unwrap();
+}

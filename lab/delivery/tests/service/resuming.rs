@@ -2,12 +2,20 @@
 
 use std::ops::Range;
 
-use dtt_core::{Event, Events, JoinOptions, PositionOwner};
+use dtt_core::{Event, Events, JoinOptions};
 use tokio::time::{sleep, timeout};
 
 use crate::{machine::lock, script::*, world::*};
 
 const LOG: &str = "log.path=/log";
+/// Its write buffer holds 1 MiB.
+const SMALL_LOG: &str = "log.path=/log,log.size=4MiB";
+
+fn set_full(machine: &Machine, is_full: bool) {
+    let mut disk = lock(&machine.disk);
+    disk.is_copy_on_write = true;
+    disk.is_full = is_full;
+}
 
 struct Reader {
     member: Member,
@@ -178,21 +186,17 @@ fn own_messages_stay_hidden_under_any_key_and_a_later_subscriber_begins_at_the_p
 }
 
 #[test]
-fn the_command_has_a_position_of_its_own() {
+fn the_command_neither_resumes_nor_moves_the_position() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
         let machine = Machine::new(&mut world);
-        let of = |owner| with_options(LOG).position_owner(owner);
         first_run(&machine, &keeper, LOG).await;
         publish_earlier(&keeper, 0..2).await;
-        Reader::start(&machine, &keeper, of(PositionOwner::Command)).await.takes_no_more().await.kill().await;
-        publish_earlier(&keeper, 2..4).await;
-        Reader::start(&machine, &keeper, of(PositionOwner::Nobody)).await.takes_no_more().await.kill().await;
+        let command = Reader::start(&machine, &keeper, with_options(LOG).resumes(false)).await.takes_no_more().await;
+        keeper.publish(numbered(2..4, 100)).await;
+        command.takes(2..4, false).await.takes_no_more().await.kill().await;
 
-        for (owner, owed) in [(PositionOwner::Command, 2..4), (PositionOwner::Program, 0..4)] {
-            let reader = Reader::start(&machine, &keeper, of(owner)).await;
-            reader.takes(owed, true).await.takes_no_more().await.kill().await;
-        }
+        Reader::start(&machine, &keeper, with_options(LOG)).await.takes(0..4, true).await;
     });
 }
 
@@ -236,33 +240,51 @@ fn messages_that_were_trimmed_unread_are_reported_before_the_later_ones() {
 }
 
 #[test]
-fn a_full_disk_stops_neither_the_backlog_nor_new_messages_and_none_is_skipped() {
+fn a_full_disk_stops_no_delivery_and_none_is_skipped_after_a_kill() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
         let machine = Machine::new(&mut world);
-        let small = "log.path=/log,log.size=4MiB";
-        let reader = Reader::start(&machine, &keeper, with_options(small)).await.takes_no_more().await;
-        publish_earlier(&keeper, 0..3).await;
-        reader.kill().await;
-
-        let member = machine.start().await.meet_with(&keeper, with_options(small)).await;
-        sleep(seconds(5.0)).await;
-        lock(&machine.disk).is_copy_on_write = true;
-        lock(&machine.disk).is_full = true;
-        keeper.publish(numbered(3..100, 20_000)).await;
-        sleep(seconds(5.0)).await;
-        let events = member.call(|topic| async move { topic.subscribe() }).await;
-        Reader { member, events }.takes(0..3, true).await.takes(3..90, false).await.kill().await;
+        let reader = Reader::start(&machine, &keeper, with_options(SMALL_LOG)).await.takes_no_more().await;
+        set_full(&machine, true);
+        keeper.publish(numbered(0..100, 20_000)).await;
+        reader.takes(0..90, false).await.kill().await;
 
         // The disk has taken no position, so the messages may come again. But none of the rest may be missing.
-        lock(&machine.disk).is_full = false;
+        set_full(&machine, false);
         let read = async |mut events| {
             let first = number(&next_message(&mut events).await);
             assert!(first < 90);
             receives(&mut events, first + 1..100).await;
             events
         };
-        Reader::start(&machine, &keeper, with_options(small)).await.run(read).await.takes_no_more().await;
+        Reader::start(&machine, &keeper, with_options(SMALL_LOG)).await.run(read).await.takes_no_more().await;
+    });
+}
+
+#[test]
+fn a_backlog_that_a_full_disk_does_not_give_is_reported_and_comes_late() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        let reader = Reader::start(&machine, &keeper, with_options(SMALL_LOG)).await.takes_no_more().await;
+        publish_earlier(&keeper, 0..3).await;
+        reader.kill().await;
+
+        let member = machine.start().await.meet_with(&keeper, with_options(SMALL_LOG)).await;
+        sleep(seconds(5.0)).await;
+        set_full(&machine, true);
+        keeper.publish(numbered(3..100, 20_000)).await;
+        sleep(seconds(5.0)).await;
+        let mut events = member.call(|topic| async move { topic.subscribe() }).await;
+        assert_eq!(next_delivery(&mut events).await, Event::Lagged(None));
+        let reader = Reader { member, events }.takes(3..100, false).await;
+
+        set_full(&machine, false);
+        let read = async |mut events| {
+            assert!(receives(&mut events, 0..3).await.late);
+            events
+        };
+        reader.run(read).await.takes_no_more().await;
     });
 }
 

@@ -55,7 +55,7 @@ fn the_shortest_and_the_longest_ticket() {
     let mut nodes = vec![];
     for seed in 1..=8 {
         // A URL of 255 bytes: the longest that is kept.
-        let relay = |n: usize| format!("https://{n}.example/{}", "a".repeat(255 - 18)).parse().unwrap();
+        let relay = |n: usize| format!("https://{n}.example/{}/", "a".repeat(255 - 19)).parse().unwrap();
         nodes.push((0..9).fold(node(seed), |node, n| node.with_relay_url(relay(n))));
     }
     let ticket = Ticket::random().with_name(&"x".repeat(255)).unwrap().with_nodes(nodes.clone()).unwrap();
@@ -191,7 +191,7 @@ proptest! {
 #[test]
 fn the_longest_invitation_is_read_back_and_its_keys_depend_on_the_owner() {
     let id = |seed| iroh_base::SecretKey::from_bytes(&[seed; 32]).public();
-    let relay = |number| TransportAddr::Relay(format!("https://a.example/{number:0237}").parse().unwrap());
+    let relay = |number| TransportAddr::Relay(format!("https://a.example/{number:0236}/").parse().unwrap());
     let nodes = (0..8).map(|seed| EndpointAddr::from_parts(id(seed), (0..8).map(relay)));
     let mut invitation = Ticket::managed(id(0)).with_name(&"n".repeat(255)).unwrap().with_nodes(nodes).unwrap();
     invitation.token = Some([1; 32].into());
