@@ -100,7 +100,10 @@ impl Values {
             None => Role::Member,
         };
 
-        let machine = Machine::new(config.values().size() as u64, role, interest);
+        let mut machine = Machine::new(config.values().size() as u64, role, interest);
+        if delivery.log.is_none() && config.delivery().confirm_on_close() {
+            machine.want_receipts();
+        }
         let state =
             State { machine, watches: Watches::default(), wakeups: BTreeMap::new(), stepped_at: Instant::now() }.into();
         let values = Self {

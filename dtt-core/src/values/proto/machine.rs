@@ -88,6 +88,8 @@ pub(crate) struct Machine {
     voided: BTreeMap<KeyHash, Record>,
     receipts: BTreeMap<KeyHash, Receipt>,
     write_steps: u64,
+    /// Whether each write is to be acknowledged even if no call waits for that.
+    wants_receipts: bool,
     /// The rank and the cost of each key's last record that had no room. Otherwise, each new link would fetch that record again.
     too_large: BTreeMap<KeyHash, (Rank, u64)>,
     /// `values.size`.
@@ -144,6 +146,7 @@ impl Machine {
             voided: BTreeMap::new(),
             receipts: BTreeMap::new(),
             write_steps: 0,
+            wants_receipts: false,
             too_large: BTreeMap::new(),
             limit,
             role,
@@ -264,6 +267,7 @@ impl Machine {
     /// Takes in a write of this node, which its log has already.
     pub(crate) fn write(&mut self, record: Record) {
         self.note_written(record.key_hash(), record.rank());
+        self.ask_for_receipt(&record);
         self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false, is_replayed: false }));
         self.insert(record, Some(Form::Whole), None);
     }

@@ -147,6 +147,25 @@ fn a_write_that_nobody_has_got_fails_the_close() {
 }
 
 #[test]
+fn a_member_that_has_left_meanwhile_has_acknowledged_the_write_and_the_message() {
+    simulate(async |mut world| {
+        for options in ["", JOB, "log.path=/log"] {
+            let reader = world.peer().await.join_with(&Ticket::random(), with_options(options)).await;
+            let _events = reader.topic.subscribe();
+            let _watch = reader.call(|topic| async move { topic.watch("#").unwrap() }).await;
+            let sensor = world.peer().await.meet(&reader).await;
+            set(&sensor, "lamp").await;
+            post(&sensor, "note").await;
+            sleep(seconds(0.3)).await;
+            reader.exit().await;
+
+            sleep(seconds(60.0)).await;
+            assert_within(millis(async { sensor.try_close(true).await.unwrap() }).await, 0..1_000);
+        }
+    });
+}
+
+#[test]
 fn the_wait_goes_on_while_bytes_move() {
     simulate(async |mut world| {
         for (count, size) in [(1, 800_000), (8, 100_000), (40, 10_000)] {

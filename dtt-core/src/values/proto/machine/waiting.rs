@@ -2,12 +2,15 @@
 
 use super::{Handle, Machine};
 use crate::{
+    base::ids::PeerId,
     delivery::Stamp,
     values::proto::{
         calls::{Answer, Call, Evidence, Goal, Receipt},
+        feed::Feed,
+        interest::selects,
         link::Link,
     },
-    wire::v2::values::{KeyHash, Rank, Role, Write},
+    wire::v2::values::{KeyHash, Rank, Record, Role, Write},
 };
 
 impl Machine {
@@ -64,6 +67,40 @@ impl Machine {
     pub(crate) fn end_call(&mut self, call: u64) {
         self.calls.remove(&call);
         self.is_changed = true;
+    }
+
+    /// Closing will need a receipt for each write. The member that has the write may be gone by then, so it is asked at once.
+    pub(crate) fn want_receipts(&mut self) {
+        self.wants_receipts = true;
+    }
+
+    pub(super) fn ask_for_receipt(&mut self, record: &Record) {
+        if !self.wants_receipts {
+            return;
+        }
+        for peer in self.peers_for_receipt(record) {
+            if let Some(link) = self.links.get_mut(&peer) {
+                link.watch.ask(&[record.write()]);
+            }
+        }
+    }
+
+    /// One receipt is enough, so one full member is asked. Without any, the leaves are asked that follow the key.
+    fn peers_for_receipt(&self, record: &Record) -> Vec<PeerId> {
+        let neighbors = self.links.iter().filter(|(_, link)| link.is_neighbor && link.status().is_some());
+        let takes_all =
+            |link: &Link| link.status().is_some_and(|status| status.role != Role::Passive && !status.is_full);
+        if let Some((peer, _)) = neighbors.clone().find(|(_, link)| takes_all(link)) {
+            return vec![*peer];
+        }
+
+        let follows = |feed: &Feed| feed.watch.follows && selects(&feed.watch.filters, record);
+        neighbors.map(|(peer, _)| *peer).filter(|peer| self.feeds.get(peer).is_some_and(follows)).collect()
+    }
+
+    /// The writes about which a peer is asked when it responds, beside those of the calls.
+    pub(super) fn wanted_receipts(&self) -> Vec<Write> {
+        if self.wants_receipts { self.writes_without(|receipt| receipt.received).collect() } else { Vec::new() }
     }
 
     /// Whether some member has acknowledged every write.

@@ -192,15 +192,18 @@ impl Machine {
     fn note_status(&mut self, handle: Handle, status: Status) {
         let stamp = self.stamp;
         let has_keys_to_fetch = self.refreshes() || !self.lookups.is_empty();
+        let before = self.links.get(&handle.peer).and_then(Link::status);
+        let has_new_role = before.map(|before| before.role) != Some(status.role);
+        let wanted_receipts = if has_new_role { self.wanted_receipts() } else { Vec::new() };
         let Some(link) = self.links.get_mut(&handle.peer) else { return };
-        let before = link.status();
         link.state = LinkState::Connected(status);
         let differs = status.digest.is_some() && status.digest != self.table.select(link.filters()).digest();
         // The digest of a filtered watch says nothing of other keys.
         let may_have_other_keys = has_keys_to_fetch && !link.filters().is_empty();
         let has_news = differs || may_have_other_keys;
-        if before.map(|before| before.role) != Some(status.role) {
+        if has_new_role {
             link.watch.forget_acks();
+            link.watch.ask(&wanted_receipts);
             for call in self.calls.values() {
                 link.watch.ask(&call.writes);
             }
