@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use dtt_core::{CancellationToken, Closing};
-use dtt_embed::{Owned, Unpoisoned, closing::CALLBACK_LIMIT, exit, in_foreign_executor, runtime};
+use dtt_embed::{Owned, Unpoisoned, closing::CALLBACK_LIMIT, exit, in_foreign_executor, log, runtime};
 
 use super::error::RawError;
 
@@ -59,12 +59,16 @@ pub(super) async fn run_always<T: Send + 'static>(
 }
 
 /// Like [`run`], for closing, which goes on to its end even if its caller stops waiting. `closing` is `None` for an object that is
-/// released already. `release` has the time that closing has left.
+/// released already. `release` has the time that closing has left. A caller that stops waiting runs `end_wait`, which ends the wait for an
+/// acknowledgment.
 pub(super) async fn finish_closing(
     cancel: Option<Arc<RawCancel>>,
     closing: Option<Closing>,
+    end_wait: impl Fn(),
     release: BoxFuture<()>,
 ) -> Outcome {
+    // Kotlin cancels a call by dropping its future.
+    let _ends_wait = OnDrop(end_wait);
     let finish = async move {
         let closed = match closing {
             Some(closing) => Some(closing.wait().await),
@@ -72,10 +76,36 @@ pub(super) async fn finish_closing(
         };
         let time_left = closed.as_ref().map_or(CALLBACK_LIMIT, |closed| closed.time_left);
         let _ = tokio::time::timeout(time_left, tokio::spawn(release)).await;
-        closed.map_or(Ok(()), |closed| closed.log)
+        closed.map_or(Ok(()), |closed| closed.result())
     };
     let call = runtime::handle()?.spawn(finish);
     run(cancel, async move { call.await.unwrap_or(Ok(())) }).await
+}
+
+/// Like [`finish_closing`], for a caller that does not wait. The engine logs a failure, but the log is off by default.
+pub(super) fn close_in_background(closing: Option<Closing>, release: BoxFuture<()>) {
+    let Ok(runtime) = runtime::handle() else { return };
+    runtime.spawn(async move {
+        if let Err(error) = finish_closing(None, closing, || {}, release).await
+            && !log::takes_warnings()
+        {
+            log::write_to_stderr(error);
+        }
+    });
+}
+
+struct OnDrop<F: Fn()>(F);
+
+impl<F: Fn()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        (self.0)();
+    }
+}
+
+/// The user has pressed Ctrl-C, so no topic that is open now waits for an acknowledgment when it closes.
+#[uniffi::export]
+pub fn raw_end_all_close_waits() {
+    dtt_core::end_all_close_waits();
 }
 
 type BoxFuture<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dtt_core::Topic;
-use dtt_embed::{Listener, Listening};
+use dtt_embed::{Listener, Listening, Outcome as CallOutcome, log};
 
 use super::{
     call::Outcome,
@@ -15,13 +15,15 @@ use super::{
 ///
 /// The library makes one call at a time, in order, on one of its own threads. A slow listener holds nothing up. If its
 /// queue is full, the oldest events are dropped, and an event says how many. An error that it throws becomes a warning
-/// in the log, and the next event comes all the same. A listener may call anything, also functions that close.
+/// in the log, or on standard error while the log is off, and the next event comes all the same. With the option `log.reader`,
+/// the error ends the listening instead, since the next commit would cover the event. A listener may call anything, also
+/// functions that close.
 #[uniffi::export(foreign)]
 pub trait EventListener: Send + Sync {
     /// Receives the next event.
     fn on_event(&self, event: Event) -> Result<(), ListenerError>;
 
-    /// Comes once, after the last event: the topic was closed, or the listening was.
+    /// Comes once, after the last event: the topic was closed, or the listening has ended.
     fn on_end(&self) -> Result<(), ListenerError>;
 }
 
@@ -42,28 +44,39 @@ impl RawListening {
 
 impl RawListening {
     pub(super) fn start(topic: &Topic, listener: Arc<dyn EventListener>) -> Outcome<Self> {
-        Ok(Self { listening: Listening::start(topic, Ear(listener))? })
+        Ok(Self { listening: Listening::start(topic, Ear { listener, outcome: CallOutcome::Handled })? })
     }
 }
 
 /// A listener of the application.
-struct Ear(Arc<dyn EventListener>);
+struct Ear {
+    listener: Arc<dyn EventListener>,
+    /// How the last call has ended.
+    outcome: CallOutcome,
+}
 
 impl Listener for Ear {
     fn call(&mut self, next: dtt_core::Event) {
-        if let Some(event) = event(next) {
-            warn(self.0.on_event(event));
-        }
+        let called = event(next).map_or(Ok(()), |event| self.listener.on_event(event));
+        self.outcome = if called.is_ok() { CallOutcome::Handled } else { CallOutcome::Failed };
+        warn(called);
+    }
+
+    fn take_outcome(&mut self) -> CallOutcome {
+        self.outcome
     }
 
     fn end(self) {
-        warn(self.0.on_end());
+        warn(self.listener.on_end());
     }
 }
 
 fn warn(called: Result<(), ListenerError>) {
-    if let Err(error) = called {
+    let Err(error) = called else { return };
+    if log::takes_warnings() {
         tracing::warn!(target: "dtt::listener", %error, "an event listener failed");
+    } else {
+        log::write_to_stderr(format_args!("an event listener failed: {error}"));
     }
 }
 
@@ -144,7 +157,7 @@ mod tests {
             }
         });
         assert_eq!(received, b"through"[..]);
-        within_limit("closing", async move { tokio::join!(nodes.0.close(), nodes.1.close()) });
+        within_limit("closing", async move { tokio::try_join!(nodes.0.close(), nodes.1.close()) }).unwrap();
         *gate.0.lock().unwrap() = true;
         gate.1.notify_all();
         for _ in &listening {

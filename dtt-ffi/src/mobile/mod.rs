@@ -45,7 +45,7 @@ mod values;
 pub use access::{
     AccessEntry, AccessList, AccessRole, AccessSources, KeptHistory, OpenInvitation, Removal, managed_ticket,
 };
-pub use call::RawCancel;
+pub use call::{RawCancel, raw_end_all_close_waits};
 pub use choices::*;
 pub use config::*;
 pub use error::{

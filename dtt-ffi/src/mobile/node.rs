@@ -13,13 +13,13 @@ use std::{
 };
 
 use dtt_core::{JoinOptions, Node, Topic, expand_home, wire::v2::TopicKeys};
-use dtt_embed::{Foreign, Unpoisoned, runtime, signals::Mask};
+use dtt_embed::{Foreign, Unpoisoned, signals::Mask};
 use zeroize::Zeroizing;
 
 pub use self::abandoned::RawAppReference;
-use self::abandoned::{Claim, FindTopicId};
+use self::abandoned::{Claim, FindTopicId, abandon};
 use super::{
-    call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
+    call::{Held, Outcome, RawCancel, close_in_background, finish_closing, run, run_always},
     error::{ErrorKind, RawError},
     ids::{NodeAddress, NodeId, TopicId},
     millis::Millis,
@@ -239,32 +239,41 @@ impl RawNode {
         self.closed.load(Ordering::SeqCst)
     }
 
-    /// Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
-    /// stops waiting. It may be called twice.
+    /// Closes the node, and each of its topics as [`RawTopic::close`] does. It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        self.closed.store(true, Ordering::SeqCst);
+        self.note_closed();
         let closing = self.node.get().ok().map(|node| node.begin_close());
-        finish_closing(cancel, closing, Box::pin(self.release())).await
+        finish_closing(cancel, closing, || self.end_close_wait(), Box::pin(self.clone().release())).await
+    }
+
+    /// [`RawTopic::end_close_wait`] for each topic.
+    pub fn end_close_wait(&self) {
+        if let Ok(node) = self.node.get() {
+            node.end_close_wait();
+        }
     }
 
     /// Closes the node in the background.
     pub fn begin_close(self: Arc<Self>) {
-        self.closed.store(true, Ordering::SeqCst);
-        if let Ok(node) = self.node.get() {
-            node.begin_close();
-        }
-        if let Ok(runtime) = runtime::handle() {
-            runtime.spawn(self.release());
-        }
+        self.note_closed();
+        let closing = self.node.get().ok().map(|node| node.begin_close());
+        close_in_background(closing, Box::pin(self.release()));
     }
 }
 
 impl RawNode {
+    fn note_closed(self: &Arc<Self>) {
+        if !self.closed.swap(true, Ordering::SeqCst) {
+            abandon(Arc::downgrade(self));
+        }
+    }
+
     async fn release(self: Arc<Self>) {
         let _turn = self.turn.lock().await;
         let Ok(node) = self.node.get() else { return };
         let topics = std::mem::take(&mut *self.topics());
-        node.close().await;
+        // A caller that waits gets the result from its own `Closing`, and the engine logs it for all others.
+        let _ = node.close().await;
         // Until here, a second close finds the node, and waits for its logs.
         drop(self.node.take());
         // Everything of the node is released, so that its sockets are free.

@@ -6,7 +6,7 @@ use dtt_core::{Protocol, Topic};
 use dtt_embed::{Unpoisoned, closing, request_any_options, runtime};
 
 use super::{
-    call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
+    call::{Held, Outcome, RawCancel, close_in_background, finish_closing, run, run_always},
     choices::ProtocolVersion,
     error::RawError,
     event::{MessageId, TopicState},
@@ -178,8 +178,8 @@ impl RawTopic {
     }
 
     /// Takes an event queue for the caller alone.
-    pub fn subscribe(&self) -> Outcome<Arc<RawEvents>> {
-        self.queue(|topic| Ok(RawEvents::new(topic)))
+    pub fn subscribe(self: Arc<Self>) -> Outcome<Arc<RawEvents>> {
+        self.queue(|topic| Ok(RawEvents::new(topic, Arc::downgrade(&self))))
     }
 
     /// Takes an event queue that begins after a place in the topic's log.
@@ -200,8 +200,9 @@ impl RawTopic {
 
     /// Saves the position of the topic's reader.
     pub async fn commit(&self, cursor: Option<u64>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        let topic = self.topic.get()?;
-        run(cancel, async move { topic.commit(cursor).await }).await
+        // The commit takes its place here, since the library's threads may take calls in any order.
+        let commit = self.topic.get()?.commit(cursor);
+        run(cancel, commit).await
     }
 
     /// Waits until all that is in the topic's log survives a loss of power.
@@ -250,22 +251,27 @@ impl RawTopic {
         run_always(cancel, async move { topic.dht_health().await.into() }).await
     }
 
-    /// Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
-    /// stops waiting. It may be called twice.
+    /// Closes the topic, and waits until its log is closed or, without a log, a member has acknowledged the newest message and write. If
+    /// the caller stops waiting, the wait for that member ends, and the rest goes on. It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let closing = self.topic.get().ok().map(|topic| topic.begin_close());
-        finish_closing(cancel, closing, Box::pin(async move { self.release().await })).await
+        let released = self.clone();
+        finish_closing(cancel, closing, || self.end_close_wait(), Box::pin(async move { released.release().await }))
+            .await
+    }
+
+    /// Closing does not wait for an acknowledgment, or not any longer.
+    pub fn end_close_wait(&self) {
+        if let Ok(topic) = self.topic.get() {
+            topic.end_close_wait();
+        }
     }
 
     /// Closes the topic in the background.
     pub fn begin_close(self: Arc<Self>) {
         // Before the call returns, so that the next join does not get this topic.
-        if let Ok(topic) = self.topic.get() {
-            topic.begin_close();
-        }
-        if let Ok(runtime) = runtime::handle() {
-            runtime.spawn(async move { self.release().await });
-        }
+        let closing = self.topic.get().ok().map(|topic| topic.begin_close());
+        close_in_background(closing, Box::pin(async move { self.release().await }));
     }
 }
 
@@ -289,7 +295,8 @@ impl RawTopic {
     pub(super) async fn release(&self) {
         let _turn = self.turn.lock().await;
         let Ok(topic) = self.topic.get() else { return };
-        topic.close().await;
+        // A caller that waits gets the result from its own `Closing`, and the engine logs it for all others.
+        let _ = topic.close().await;
         *self.last_stats() = Some(topic.stats().into());
         // Until here, the topic itself answers calls for its statistics.
         drop(topic);

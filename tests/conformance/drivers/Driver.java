@@ -272,6 +272,7 @@ public final class Driver {
                     if (event instanceof Event.Received) left--;
                 }
             }
+            case "consume" -> consume(id, topic, words[1], HEX.parseHex(words[2]));
             case "page" -> {
                 Long cursor = words[1].isEmpty() ? null : Long.valueOf(words[1]);
                 topic.storedBefore(cursor, Long.parseLong(words[2])).get().forEach(entry -> tell(id, entry));
@@ -316,6 +317,40 @@ public final class Driver {
         } finally {
             say(0, end, call);
         }
+    }
+
+    private static void consume(String id, Topic topic, String style, byte[] failing) throws Exception {
+        if (style.equals("loop")) {
+            try (Events events = topic.subscribe()) {
+                for (Event event : events.each()) handleEvent(id, topic, event, failing);
+            } catch (UnsupportedOperationException expected) {
+                // The scenario has seen the failing message.
+            }
+            return;
+        }
+
+        CompletableFuture<Void> ended = new CompletableFuture<>();
+        topic.listen(new EventListener() {
+            @Override
+            public void onEvent(Event event) {
+                handleEvent(id, topic, event, failing);
+            }
+
+            @Override
+            public void onEnd() {
+                ended.complete(null);
+            }
+        });
+        ended.get();
+    }
+
+    private static void handleEvent(String id, Topic topic, Event event, byte[] failing) {
+        if (!(event instanceof Event.Received received)) return;
+        Message message = received.getMessage();
+        boolean fails = Arrays.equals(message.getContent(), failing);
+        if (!fails && message.getCursor() != null) topic.commit(message.getCursor()).join();
+        tell(id, event);
+        if (fails) throw new UnsupportedOperationException("the handler fails on purpose");
     }
 
     /** The consumer is not told of the end, so a queue shows it. No change may be printed after that. */

@@ -71,6 +71,39 @@ private fun tell(id: String, value: Value) = with(value) {
 
 private fun report(removal: Removal) = (listOf(removal.kept, removal.isPending) + removal.unanswered.map { it.hex }).joinToString(",")
 
+private class HandlerFailure : Exception("the handler fails on purpose")
+
+private suspend fun consume(id: String, topic: Topic, style: String, failing: ByteArray) {
+    suspend fun handle(event: Event) {
+        if (event !is Event.Received) return
+        val fails = event.message.content.contentEquals(failing)
+        if (!fails && event.message.cursor != null) topic.commit(event.message.cursor)
+        tell(id, event)
+        if (fails) throw HandlerFailure()
+    }
+
+    if (style == "loop") {
+        try {
+            topic.events().collect { handle(it) }
+        } catch (expected: HandlerFailure) {
+            // The scenario has seen the failing message.
+        }
+        return
+    }
+
+    val ended = CompletableDeferred<Unit>()
+    topic.listen(
+        object : EventListener {
+            override fun onEvent(event: Event) = runBlocking { handle(event) }
+
+            override fun onEnd() {
+                ended.complete(Unit)
+            }
+        },
+    )
+    ended.await()
+}
+
 private suspend fun execute(testnet: Testnet, id: String, verb: String, words: List<String>): String {
     fun topic(place: Int = 0) = topics.getValue(words[place])
     fun time(place: Int) = words[place].toLong().milliseconds
@@ -212,6 +245,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
                 if (event is Event.Received) left--
             }
         }
+        "consume" -> consume(id, topic(), words[1], hex.parseHex(words[2]))
         "page" -> topic().storedBefore(words[1].toULongOrNull(), words[2].toULong()).forEach { tell(id, it) }
         "request" -> return hex.formatHex(topic().request(NodeId(words[1]), hex.parseHex(words[2]), words[3].toLong().milliseconds))
         "any" -> {

@@ -96,6 +96,61 @@ func report(_ removal: Removal) -> String {
     (["\(removal.kept)", "\(removal.isPending)"] + removal.unanswered.map(\.hex)).joined(separator: ",")
 }
 
+struct HandlerFailure: Error {}
+
+/// The handler of the command `consume`, for a loop and as a listener.
+final class Consumer: EventListener {
+    private let id: String
+    private let topic: Topic
+    private let failing: Data
+    private let end = AsyncStream<Void>.makeStream()
+
+    init(_ id: String, _ topic: Topic, failing: Data) {
+        (self.id, self.topic, self.failing) = (id, topic, failing)
+    }
+
+    func loop() async throws {
+        do {
+            for try await event in topic.events {
+                if let cursor = cursorToCommit(event) { try await topic.commit(cursor) }
+                try finish(event)
+            }
+        } catch is HandlerFailure {}
+    }
+
+    func listen() async throws {
+        try topic.listen(self)
+        for await _ in end.stream {}
+    }
+
+    func onEvent(event: Event) throws {
+        if let cursor = cursorToCommit(event) {
+            let committed = DispatchSemaphore(value: 0)
+            Task.detached { [id, topic] in
+                do { try await topic.commit(cursor) } catch { say("\(id) item error \(error)") }
+                committed.signal()
+            }
+            committed.wait()
+        }
+        try finish(event)
+    }
+
+    func onEnd() {
+        end.continuation.finish()
+    }
+
+    private func cursorToCommit(_ event: Event) -> UInt64? {
+        guard case .received(let message) = event, message.content != failing else { return nil }
+        return message.cursor
+    }
+
+    private func finish(_ event: Event) throws {
+        guard case .received(let message) = event else { return }
+        tell(id, event)
+        if message.content == failing { throw HandlerFailure() }
+    }
+}
+
 func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]) async throws -> String {
     var topic: Topic { topics[words[0]] }
     let roles: [AccessRole] = [.reader, .writer, .admin]
@@ -251,6 +306,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
             if case .received = event { left -= 1 }
         }
         try Task.checkCancellation()
+    case "consume":
+        let consumer = Consumer(id, topic, failing: bytes(words[2]))
+        if words[1] == "loop" { try await consumer.loop() } else { try await consumer.listen() }
     case "page": for entry in try await topic.stored(before: UInt64(words[1]), count: UInt64(words[2])!) { tell(id, entry) }
     case "request":
         return hex(try await topic.request(NodeId(hex: words[1]), bytes(words[2]), within: .milliseconds(Int(words[3])!)))

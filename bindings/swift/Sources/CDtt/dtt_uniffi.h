@@ -340,6 +340,11 @@ void uniffi_dtt_fn_method_rawevents_end(uint64_t ptr, RustCallStatus *_Nonnull o
 uint64_t uniffi_dtt_fn_method_rawevents_ready(uint64_t ptr, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_REWIND
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_REWIND
+int8_t uniffi_dtt_fn_method_rawevents_rewind(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_TAKE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_TAKE
 RustBuffer uniffi_dtt_fn_method_rawevents_take(uint64_t ptr, uint32_t max, RustCallStatus *_Nonnull out_status
@@ -453,6 +458,11 @@ void uniffi_dtt_fn_method_rawnode_begin_close(uint64_t ptr, RustCallStatus *_Non
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_CLOSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_CLOSE
 uint64_t uniffi_dtt_fn_method_rawnode_close(uint64_t ptr, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_END_CLOSE_WAIT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_END_CLOSE_WAIT
+void uniffi_dtt_fn_method_rawnode_end_close_wait(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_ID
@@ -781,6 +791,11 @@ uint64_t uniffi_dtt_fn_method_rawtopic_delete_log(uint64_t ptr, RustBuffer cance
 uint64_t uniffi_dtt_fn_method_rawtopic_dht_health(uint64_t ptr, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_END_CLOSE_WAIT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_END_CLOSE_WAIT
+void uniffi_dtt_fn_method_rawtopic_end_close_wait(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_FLUSH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_FLUSH
 uint64_t uniffi_dtt_fn_method_rawtopic_flush(uint64_t ptr, RustBuffer cancel
@@ -1024,6 +1039,12 @@ uint64_t uniffi_dtt_fn_method_value_uniffi_trait_hash(RustBuffer ptr, RustCallSt
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_MANAGED_TICKET
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_MANAGED_TICKET
 RustBuffer uniffi_dtt_fn_func_managed_ticket(RustBuffer owner, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_RAW_END_ALL_CLOSE_WAITS
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_RAW_END_ALL_CLOSE_WAITS
+void uniffi_dtt_fn_func_raw_end_all_close_waits(RustCallStatus *_Nonnull out_status
+
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_RAW_ALIVE_TASKS
@@ -1416,6 +1437,12 @@ uint16_t uniffi_dtt_checksum_func_managed_ticket(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_RAW_END_ALL_CLOSE_WAITS
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_RAW_END_ALL_CLOSE_WAITS
+uint16_t uniffi_dtt_checksum_func_raw_end_all_close_waits(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_RAW_ALIVE_TASKS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_RAW_ALIVE_TASKS
 uint16_t uniffi_dtt_checksum_func_raw_alive_tasks(void
@@ -1578,6 +1605,12 @@ uint16_t uniffi_dtt_checksum_method_rawevents_ready(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_REWIND
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_REWIND
+uint16_t uniffi_dtt_checksum_method_rawevents_rewind(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_TAKE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWEVENTS_TAKE
 uint16_t uniffi_dtt_checksum_method_rawevents_take(void
@@ -1635,6 +1668,12 @@ uint16_t uniffi_dtt_checksum_method_rawnode_begin_close(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_CLOSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_CLOSE
 uint16_t uniffi_dtt_checksum_method_rawnode_close(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_END_CLOSE_WAIT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_END_CLOSE_WAIT
+uint16_t uniffi_dtt_checksum_method_rawnode_end_close_wait(void
 
 );
 #endif
@@ -1923,6 +1962,12 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_delete_log(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_DHT_HEALTH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_DHT_HEALTH
 uint16_t uniffi_dtt_checksum_method_rawtopic_dht_health(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_END_CLOSE_WAIT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_END_CLOSE_WAIT
+uint16_t uniffi_dtt_checksum_method_rawtopic_end_close_wait(void
 
 );
 #endif

@@ -7,6 +7,9 @@ import Foundation
 /// If an iteration stops, nothing is lost: the next one goes on from there. Two iterations at the same time share the
 /// events. If a reader is slow and the queue is full, the oldest events are dropped, and a `lagged` event has their
 /// exact number. If messages may be missing that nobody can count, it has no number.
+///
+/// With `log.reader`, an iteration that follows an unfinished one begins after the last ``Topic/commit(_:)`` instead. Otherwise its first
+/// commit would cover a message whose handler has failed.
 public final class Events: AsyncSequence, @unchecked Sendable {
     public typealias Element = Event
 
@@ -15,12 +18,14 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// nil if the topic was closed already.
     private let raw: RawEvents?
-    // Guards the three properties below.
+    // Guards the four properties below.
     private let lock = NSLock()
     /// Keeps the topic's node followed by `followLifecycle`, until the queue or the topic is closed.
     private var topic: Topic?
     private var taken: [Event] = []
     private var next = 0
+    /// Whether the program's last event was a message of the log. Its handler may have failed.
+    private var isAtStoredMessage = false
 
     init(_ raw: RawEvents?, of topic: Topic) {
         self.topic = topic
@@ -49,12 +54,14 @@ public final class Events: AsyncSequence, @unchecked Sendable {
     public func tryNext() -> Event? {
         lock.lock()
         defer { lock.unlock() }
+        isAtStoredMessage = false
         if next == taken.count {
             taken = raw?.take(max: Self.batch) ?? []
             next = 0
             if taken.isEmpty { return nil }
         }
         defer { next += 1 }
+        if case .received(let message) = taken[next] { isAtStoredMessage = message.cursor != nil }
         return taken[next]
     }
 
@@ -68,10 +75,14 @@ public final class Events: AsyncSequence, @unchecked Sendable {
     }
 
     public func makeAsyncIterator() -> Iterator {
-        Iterator(events: self)
+        lock.withLock {
+            if isAtStoredMessage, raw?.rewind() == true { (taken, next) = ([], 0) }
+            isAtStoredMessage = false
+        }
+        return Iterator(events: self)
     }
 
-    /// An iteration. It goes on where the last one ended.
+    /// An iteration over the queue.
     public struct Iterator: AsyncIteratorProtocol {
         let events: Events
 

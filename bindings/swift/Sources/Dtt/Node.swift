@@ -273,13 +273,19 @@ public final class Node: Sendable {
         try await native { [raw] in try await raw.resume(cancel: $0) }
     }
 
-    /// Closes all topics, tells the peers, and closes all connections, within the configured time (2 s by default).
-    /// It also waits until its logs are closed. Cancelling the task does not stop this. It may be called twice.
+    /// Closes all topics as ``Topic/close()`` does, tells the peers, and closes all connections. So the call first waits until a member
+    /// has acknowledged the newest message and write of each topic without a log. It may be called twice.
+    ///
+    /// Canceling the task ends the wait for an acknowledgment, and the rest of closing goes on. A new node that needs this node's key,
+    /// port or folder ends that wait too.
+    ///
+    /// - Throws: ``DttError`` of the kinds `timeout` and `system`, as ``Topic/close()`` does. The node is closed all the same.
     public func close() async throws {
         try await native { [raw] in try await raw.close(cancel: $0) }
     }
 
-    /// Closes in the background, and never waits: see `close()`.
+    /// Begins `close()` and returns at once. A process that exits waits until closing has ended. A failure goes to the log, or to
+    /// standard error while the log is off.
     public func closeInBackground() {
         raw.beginClose()
     }

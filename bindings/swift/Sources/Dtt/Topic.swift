@@ -58,8 +58,11 @@ public final class Topic: Sendable {
     ///
     /// A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets `lagged`.
     ///
+    /// With a log, the topic's first subscriber resumes where the last run has stopped, and gets the messages since then with the flag
+    /// `replayed`. An event counts as handled when the program asks for the next one, so the last message may come again.
+    ///
     /// With the option `log.reader`, each subscriber is instead like one of ``events(after:)``, and begins after the
-    /// cursor of the last ``commit(_:)``. That is how a program resumes after a restart.
+    /// cursor of the last ``commit(_:)``.
     public var events: Events { Events(try? raw.subscribe(), of: self) }
 
     /// Creates a subscriber that reads the topic's log after a cursor, and then follows new messages.
@@ -113,12 +116,13 @@ public final class Topic: Sendable {
     /// so a fast reader can commit once for many.
     ///
     /// A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. nil saves nothing: a message
-    /// to the neighbors has no cursor. While the node is suspended, the call waits.
+    /// to the neighbors has no cursor. Commits are saved in the order in which they begin, which separate tasks do not
+    /// guarantee. While the node is suspended, the call waits until the node resumes, or until the subscriber, the topic or the node closes.
     ///
     /// - Throws: ``DttError``:
     ///   - `invalidArgument`: the topic has no `log.reader`, or the cursor is not one of this log.
     ///   - `system`: the log cannot be written, as on a full disk.
-    ///   - `closed`: the topic is closed.
+    ///   - `closed`: the topic is closed, or closing has ended the wait.
     public func commit(_ cursor: UInt64?) async throws {
         try await native { [raw] in try await raw.commit(cursor: cursor, cancel: $0) }
     }
@@ -171,8 +175,7 @@ public final class Topic: Sendable {
     /// within `delivery.recent` (3 s).
     ///
     /// Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
-    /// after ``flush()`` a loss of power. Members download a content above 128 KiB, so confirm it before closing the
-    /// topic.
+    /// after ``flush()`` a loss of power. Without a log, closing the topic waits until a member has the newest message.
     ///
     /// - Throws: ``DttError``:
     ///   - `tooLarge`: the content exceeds ``maxMessageSize``.
@@ -526,7 +529,7 @@ public final class Topic: Sendable {
     }
 
     /// Sends each event to a listener, from a queue of its own, until the topic or the listening ends. This keeps the
-    /// topic and its node open.
+    /// topic and its node open. A listener counts as a subscriber: see ``events``. An event counts as handled when its call has ended.
     ///
     /// - Throws: ``DttError`` of the kind `closed`.
     @discardableResult
@@ -534,8 +537,9 @@ public final class Topic: Sendable {
         Listening(try native { try raw.listen(listener: TopicListener(listener, of: self)) })
     }
 
-    /// Calls a function for each event, one at a time and in order. Errors that it throws go to the log, which is off
-    /// until ``DttLibrary/log(_:_:)``, and the next event comes.
+    /// Calls a function for each event, one at a time and in order. Errors that it throws go to ``DttLibrary/log(_:_:)``, or to
+    /// standard error while that log is off, and the next event comes. With `log.reader`, such an error ends the listening instead, since
+    /// the next ``commit(_:)`` would cover the event.
     @discardableResult
     public func listen(_ onEvent: @escaping @Sendable (Event) throws -> Void) throws -> Listening {
         try listen(Function(onEvent: onEvent))
@@ -546,16 +550,25 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.dhtHealth(cancel: $0) }
     }
 
-    /// Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them. This
-    /// takes 2 s at most, unless a slow disk needs longer to close the log. It may be called twice.
+    /// Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them.
     ///
-    /// - Throws: ``DttError`` if the disk has refused the rest of the log. The topic is closed all the same.
+    /// Without a log, the call first waits until another member has acknowledged the newest message and write. That wait ends 30 s
+    /// after the `broadcast` or `set`, or later while bytes move. A given `closeTimeout` replaces the 30 s, and the option
+    /// `delivery.confirmOnClose = false` turns the wait and its error off. Canceling the task or joining the topic again ends the wait.
+    ///
+    /// The rest takes 2 s at most, unless a slow disk needs longer to close the log, and goes on if the task is canceled. The topic is
+    /// closed even if the call fails. A second call repeats no error.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `timeout`: no member has acknowledged the newest message or write, which may be lost.
+    ///   - `system`: the disk has refused the rest of the log.
     public func close() async throws {
         defer { releaseNode() }
         try await native { [raw] in try await raw.close(cancel: $0) }
     }
 
-    /// Closes in the background, and never waits: see `close()`.
+    /// Begins `close()` and returns at once. A process that exits waits until closing has ended. A failure goes to the log, or to
+    /// standard error while the log is off.
     public func closeInBackground() {
         raw.beginClose()
         releaseNode()

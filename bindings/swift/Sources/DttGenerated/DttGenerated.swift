@@ -671,7 +671,9 @@ fileprivate struct FfiConverterTimestamp: FfiConverterRustBuffer {
  *
  * The library makes one call at a time, in order, on one of its own threads. A slow listener holds nothing up. If its
  * queue is full, the oldest events are dropped, and an event says how many. An error that it throws becomes a warning
- * in the log, and the next event comes all the same. A listener may call anything, also functions that close.
+ * in the log, or on standard error while the log is off, and the next event comes all the same. With the option `log.reader`,
+ * the error ends the listening instead, since the next commit would cover the event. A listener may call anything, also
+ * functions that close.
  */
 public protocol EventListener: AnyObject, Sendable {
 
@@ -681,7 +683,7 @@ public protocol EventListener: AnyObject, Sendable {
     func onEvent(event: Event) throws
 
     /**
-     * Comes once, after the last event: the topic was closed, or the listening was.
+     * Comes once, after the last event: the topic was closed, or the listening has ended.
      */
     func onEnd() throws
 
@@ -691,7 +693,9 @@ public protocol EventListener: AnyObject, Sendable {
  *
  * The library makes one call at a time, in order, on one of its own threads. A slow listener holds nothing up. If its
  * queue is full, the oldest events are dropped, and an event says how many. An error that it throws becomes a warning
- * in the log, and the next event comes all the same. A listener may call anything, also functions that close.
+ * in the log, or on standard error while the log is off, and the next event comes all the same. With the option `log.reader`,
+ * the error ends the listening instead, since the next commit would cover the event. A listener may call anything, also
+ * functions that close.
  */
 open class EventListenerImpl: EventListener, @unchecked Sendable {
     fileprivate let handle: UInt64
@@ -759,7 +763,7 @@ open func onEvent(event: Event)throws   {try rustCallWithError(FfiConverterTypeL
 }
 
     /**
-     * Comes once, after the last event: the topic was closed, or the listening was.
+     * Comes once, after the last event: the topic was closed, or the listening has ended.
      */
 open func onEnd()throws   {try rustCallWithError(FfiConverterTypeListenerError_lift) {
         uniffiCallStatus in
@@ -1417,7 +1421,16 @@ public protocol RawEventsProtocol: AnyObject, Sendable {
     func ready(cancel: RawCancel?) async throws  -> Bool
 
     /**
+     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
+     * any other subscriber, which stays as it is.
+     */
+    func rewind()  -> Bool
+
+    /**
      * Takes up to `max` events (at least one, if there is one), in order.
+     *
+     * Call it only when the program asks for an event, and has had all earlier ones: those then count as handled. For that reason, a
+     * subscriber that resumes by itself gives one event at a time.
      */
     func take(max: UInt32)  -> [Event]
 
@@ -1512,7 +1525,23 @@ open func ready(cancel: RawCancel?)async throws  -> Bool  {
 }
 
     /**
+     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
+     * any other subscriber, which stays as it is.
+     */
+open func rewind() -> Bool  {
+    return try!  FfiConverterBool.lift(try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawevents_rewind(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+})
+}
+
+    /**
      * Takes up to `max` events (at least one, if there is one), in order.
+     *
+     * Call it only when the program asks for an event, and has had all earlier ones: those then count as handled. For that reason, a
+     * subscriber that resumes by itself gives one event at a time.
      */
 open func take(max: UInt32) -> [Event]  {
     return try!  FfiConverterSequenceTypeEvent.lift(try! rustCall() {
@@ -1861,10 +1890,14 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func beginClose()
 
     /**
-     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the node, and each of its topics as [`RawTopic::close`] does. It may be called twice.
      */
     func close(cancel: RawCancel?) async throws
+
+    /**
+     * [`RawTopic::end_close_wait`] for each topic.
+     */
+    func endCloseWait()
 
     /**
      * The node's id: its public key.
@@ -2053,8 +2086,7 @@ open func beginClose()  {try! rustCall() {
 }
 
     /**
-     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the node, and each of its topics as [`RawTopic::close`] does. It may be called twice.
      */
 open func close(cancel: RawCancel?)async throws   {
     return
@@ -2070,6 +2102,17 @@ open func close(cancel: RawCancel?)async throws   {
             liftFunc: { $0 },
             errorHandler: FfiConverterTypeRawError_lift
         )
+}
+
+    /**
+     * [`RawTopic::end_close_wait`] for each topic.
+     */
+open func endCloseWait()  {try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawnode_end_close_wait(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+}
 }
 
     /**
@@ -3142,8 +3185,8 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func broadcastNeighbors(content: Data, cancel: RawCancel?) async throws
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the topic, and waits until its log is closed or, without a log, a member has acknowledged the newest message and write. If
+     * the caller stops waiting, the wait for that member ends, and the rest goes on. It may be called twice.
      */
     func close(cancel: RawCancel?) async throws
 
@@ -3171,6 +3214,11 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
      * The state of the DHT client.
      */
     func dhtHealth(cancel: RawCancel?) async throws  -> DhtHealth
+
+    /**
+     * Closing does not wait for an acknowledgment, or not any longer.
+     */
+    func endCloseWait()
 
     /**
      * Waits until all that is in the topic's log survives a loss of power.
@@ -3626,8 +3674,8 @@ open func broadcastNeighbors(content: Data, cancel: RawCancel?)async throws   {
 }
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the topic, and waits until its log is closed or, without a log, a member has acknowledged the newest message and write. If
+     * the caller stops waiting, the wait for that member ends, and the rest goes on. It may be called twice.
      */
 open func close(cancel: RawCancel?)async throws   {
     return
@@ -3732,6 +3780,17 @@ open func dhtHealth(cancel: RawCancel?)async throws  -> DhtHealth  {
             liftFunc: FfiConverterTypeDhtHealth_lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
+}
+
+    /**
+     * Closing does not wait for an acknowledgment, or not any longer.
+     */
+open func endCloseWait()  {try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_end_close_wait(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+}
 }
 
     /**
@@ -5167,6 +5226,12 @@ public struct DeliveryConfig: Equatable, Hashable {
      * keeper a lasting key. Default: none.
      */
     public var keepers: [String]?
+    /**
+     * Whether closing a topic without a log waits until another member has acknowledged the newest message and
+     * write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+     * Default: true. Since 0.2.0.
+     */
+    public var confirmOnClose: Bool?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5220,7 +5285,12 @@ public struct DeliveryConfig: Equatable, Hashable {
          * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
          * of these keepers has answered, and `sync` until one has stored this node's messages and values. Give such a
          * keeper a lasting key. Default: none.
-         */keepers: [String]? = nil) {
+         */keepers: [String]? = nil,
+        /**
+         * Whether closing a topic without a log waits until another member has acknowledged the newest message and
+         * write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+         * Default: true. Since 0.2.0.
+         */confirmOnClose: Bool? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait
         self.logSize = logSize
@@ -5233,6 +5303,7 @@ public struct DeliveryConfig: Equatable, Hashable {
         self.slowMembers = slowMembers
         self.batchSignatures = batchSignatures
         self.keepers = keepers
+        self.confirmOnClose = confirmOnClose
     }
 
 
@@ -5262,7 +5333,8 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
                 publishOnly: FfiConverterOptionBool.read(from: &buf),
                 slowMembers: FfiConverterOptionTypeSlowMembers.read(from: &buf),
                 batchSignatures: FfiConverterOptionBool.read(from: &buf),
-                keepers: FfiConverterOptionSequenceString.read(from: &buf)
+                keepers: FfiConverterOptionSequenceString.read(from: &buf),
+                confirmOnClose: FfiConverterOptionBool.read(from: &buf)
         )
     }
 
@@ -5279,6 +5351,7 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
         FfiConverterOptionTypeSlowMembers.write(value.slowMembers, into: &buf)
         FfiConverterOptionBool.write(value.batchSignatures, into: &buf)
         FfiConverterOptionSequenceString.write(value.keepers, into: &buf)
+        FfiConverterOptionBool.write(value.confirmOnClose, into: &buf)
     }
 }
 
@@ -6445,7 +6518,8 @@ public struct NodeConfig: Equatable, Hashable {
     public var maxMessageSize: UInt32?
     /**
      * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-     * Closing a log takes as long as the disk needs. Default: 2s.
+     * Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+     * which a topic without a log waits for an acknowledgment. Default: 2s.
      */
     public var closeTimeout: Millis?
     /**
@@ -6535,7 +6609,8 @@ public struct NodeConfig: Equatable, Hashable {
          */maxMessageSize: UInt32? = nil,
         /**
          * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-         * Closing a log takes as long as the disk needs. Default: 2s.
+         * Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+         * which a topic without a log waits for an acknowledgment. Default: 2s.
          */closeTimeout: Millis? = nil,
         /**
          * Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
@@ -11656,6 +11731,15 @@ public func managedTicket(owner: NodeId)throws  -> RawTicket  {
 })
 }
 /**
+ * The user has pressed Ctrl-C, so no topic that is open now waits for an acknowledgment when it closes.
+ */
+public func rawEndAllCloseWaits()  {try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_func_raw_end_all_close_waits(uniffiCallStatus
+    )
+}
+}
+/**
  * The number of tasks that run in the library now, so that the bindings can test that none is left.
  */
 public func rawAliveTasks() -> UInt64  {
@@ -11947,6 +12031,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_func_managed_ticket() != 20862) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_dtt_checksum_func_raw_end_all_close_waits() != 48171) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_func_raw_alive_tasks() != 42095) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -12028,13 +12115,16 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawevents_ready() != 57541) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawevents_take() != 47822) {
+    if (uniffi_dtt_checksum_method_rawevents_rewind() != 55046) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawevents_take() != 2593) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_eventlistener_on_event() != 36429) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_eventlistener_on_end() != 29558) {
+    if (uniffi_dtt_checksum_method_eventlistener_on_end() != 46607) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawlistening_stop() != 64151) {
@@ -12055,7 +12145,10 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawnode_begin_close() != 65443) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_close() != 60879) {
+    if (uniffi_dtt_checksum_method_rawnode_close() != 13959) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_end_close_wait() != 50108) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_id() != 53695) {
@@ -12184,7 +12277,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() != 40227) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_close() != 26616) {
+    if (uniffi_dtt_checksum_method_rawtopic_close() != 15535) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_commit() != 1698) {
@@ -12200,6 +12293,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_dht_health() != 27664) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_end_close_wait() != 29418) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_flush() != 43758) {

@@ -6,8 +6,9 @@ import Testing
 /// One DHT for all tests of this process.
 let testnet = Task { try await Testnet() }
 
+/// Many tests publish while no member listens. `LossTests` has nodes that wait for one when they close.
 func node() async throws -> Node {
-    try await Node(try await testnet.value.nodeConfig)
+    try await Node(try await testnet.value.nodeConfig.withOptions("delivery.confirm_on_close=false"))
 }
 
 let v1 = TopicConfig(protocol: .v1)

@@ -2,6 +2,8 @@
 //!
 //! Such a node may be a service, which has to go on answering. Or it is left over from a session that the app has ended by releasing its
 //! objects. The app shows the difference when it gives the same key, port, folder or log to another node. The abandoned one then makes way.
+//!
+//! A node that is closing makes way too, since its wait for an acknowledgment could hold the port or the folder for 30 s.
 
 use std::{
     convert::Infallible,
@@ -22,11 +24,16 @@ pub struct RawAppReference(pub(super) Weak<RawNode>);
 
 impl Drop for RawAppReference {
     fn drop(&mut self) {
-        ABANDONED.send_modify(|nodes| {
-            nodes.push(self.0.clone());
-            nodes.retain(|node| node.strong_count() > 0);
-        });
+        abandon(self.0.clone());
     }
+}
+
+/// From now on, the node makes way for others.
+pub(super) fn abandon(node: Weak<RawNode>) {
+    ABANDONED.send_modify(|nodes| {
+        nodes.push(node);
+        nodes.retain(|node| node.strong_count() > 0);
+    });
 }
 
 /// Computes a topic's id. That may stretch a secret, so it is done only if an abandoned node uses the same file.
@@ -73,6 +80,7 @@ impl Claim {
             }
 
             if self.collides_with(&node) {
+                node.end_close_wait();
                 node.clone().begin_close();
                 node.release().await;
             } else if let Some(topic) = self.topic_with_same_log(&node).await {

@@ -11,7 +11,8 @@ import Foundation
             exit(2)
         }
         let bootstrap = arguments[2].split(separator: ",").map(String.init)
-        let node = try await Node(Testnet.nodeConfig(bootstrap: bootstrap))
+        // Upgrade step: "delivery.confirm_on_close=false"
+        let node = try await Node(Testnet.nodeConfig(bootstrap: bootstrap).withOptions("delivery.confirm_on_close=false"))
         let topic = try await node.join(arguments[1], secret: secret)
         let name = arguments[0]
         try await withThrowingTaskGroup(of: Void.self) { group in

@@ -49,7 +49,7 @@ public class AarTest {
         assertTrue("nothing is watched before the first node", callbacks.isEmpty());
         ActivityController<Activity> first = Robolectric.buildActivity(Activity.class).setup();
         try (Testnet testnet = Testnet.start().join();
-                Node node = Node.spawn(testnet.nodeConfig()).join();
+                Node node = Node.spawn(testnet.nodeConfig().withOptions("delivery.confirm_on_close=false")).join();
                 Node other = Node.spawn(testnet.nodeConfig()).join()) {
             assertEquals(1, observed("contexts"));
             assertEquals(1, callbacks.size());

@@ -12,8 +12,10 @@ record Pair(Node alice, Node bob, Topic hers, Topic his) implements AutoCloseabl
     static final Testnet TESTNET = Testnet.start().join();
 
     static Pair on(String name, TopicConfig config, SecretRotation rotation) {
-        Node alice = Node.spawn(TESTNET.nodeConfig()).join();
-        Node bob = Node.spawn(TESTNET.nodeConfig()).join();
+        // Both close at once, so neither may be left to acknowledge the other's last message.
+        var options = TESTNET.nodeConfig().toBuilder().topics(topics -> topics.delivery(delivery -> delivery.confirmOnClose(false))).build();
+        Node alice = Node.spawn(options).join();
+        Node bob = Node.spawn(options).join();
         Topic hers = alice.join(name, "secret", config, rotation).join();
         Topic his = bob.join(name, "secret", config, rotation).join();
         hers.joined().join();

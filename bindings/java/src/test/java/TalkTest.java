@@ -115,6 +115,31 @@ class TalkTest {
     }
 
     @Test
+    void aSecondLoopOfANamedReaderBeginsAfterTheLastCommit(@TempDir Path folder) throws Exception {
+        Node node = Node.spawn(Pair.TESTNET.nodeConfig().withOptions("log.reader=printer,log.path=" + folder.resolve("log"))).join();
+        Topic topic = node.join(Ticket.create()).join();
+        for (String text : Arrays.asList("committed", "fails", "behind")) topic.broadcast(text).join();
+
+        Events events = topic.subscribe();
+        topic.commit(Pair.message(events).getCursor()).join();
+        assertEquals("fails", Pair.message(events).getText());
+        assertEquals("fails", Pair.message(events).getText());
+        node.closeAndWait().join();
+    }
+
+    @Test
+    void cancelingTheFutureEndsTheWaitForAnAcknowledgment() throws Exception {
+        try (Node node = Node.spawn(Pair.TESTNET.nodeConfig().withOptions("close_timeout=20min")).join()) {
+            Topic topic = node.join(Ticket.create()).join();
+            Events events = topic.subscribe();
+            topic.broadcast("unheard").join();
+            assertTrue(topic.closeAndWait().cancel(true));
+            while (events.take() != null) continue;
+            assertNull(topic.getState());
+        }
+    }
+
+    @Test
     void aTrimmedLogIsReadInBothDirectionsAndDeleted(@TempDir Path folder) throws Exception {
         TopicConfig config = TopicConfig.builder().log(log -> log.path(folder.resolve("log").toString()).size(20_000)).build();
         try (Node node = Node.spawn(Pair.TESTNET.nodeConfig()).join()) {

@@ -73,8 +73,9 @@ public final class Chat {
     private static NodeConfig config() throws DttException {
         String bootstrap = System.getenv().getOrDefault("DTT_BOOTSTRAP", "");
         NodeConfig config = bootstrap.isEmpty() ? NodeConfig.builder().build() : Testnet.nodeConfig(List.of(bootstrap.split(",")));
+        // The room may be empty, so closing does not wait until somebody has the last line.
         return config.toBuilder()
-                .topics(topics -> topics.delivery(delivery -> delivery.history(20)))
+                .topics(topics -> topics.delivery(delivery -> delivery.history(20).confirmOnClose(false)))
                 .build()
                 .withOptions(System.getenv().getOrDefault("DTT_CONFIG", ""));
     }

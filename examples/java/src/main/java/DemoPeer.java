@@ -31,7 +31,9 @@ public final class DemoPeer {
             System.err.println("usage: DTT_DEMO_SECRET=... demo-peer NAME TOPIC BOOTSTRAP");
             System.exit(2);
         }
-        Node node = Node.spawn(Testnet.nodeConfig(List.of(arguments[2].split(",")))).join();
+        // The other peers may have ended before the last greeting.
+        var config = Testnet.nodeConfig(List.of(arguments[2].split(","))).withOptions("delivery.confirm_on_close=false");
+        Node node = Node.spawn(config).join();
         DemoPeer peer = new DemoPeer(node.join(arguments[1], secret).join());
         ScheduledExecutorService threads = Executors.newScheduledThreadPool(2);
         threads.scheduleWithFixedDelay(peer::tellFirsts, 0, 10, TimeUnit.MILLISECONDS);

@@ -66,5 +66,6 @@ private val words = mapOf(TopicState.LOOKING_UP to "Looking for others", TopicSt
 /** The public network, or the testnet that `DTT_BOOTSTRAP` names, with the options in `DTT_CONFIG`. */
 private fun config(): NodeConfig {
     val config = System.getenv("DTT_BOOTSTRAP")?.takeIf { it.isNotEmpty() }?.let { Testnet.nodeConfig(it.split(",")) } ?: NodeConfig()
-    return config.withOptions("delivery.history=20").withOptions(System.getenv("DTT_CONFIG") ?: "")
+    // The room may be empty, so closing does not wait until somebody has the last line.
+    return config.withOptions("delivery.history=20,delivery.confirm_on_close=false").withOptions(System.getenv("DTT_CONFIG") ?: "")
 }

@@ -4,6 +4,7 @@ import dtt.Testnet
 import dtt.Topic
 import dtt.TopicState
 import dtt.text
+import dtt.withOptions
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.cancelChildren
 import kotlinx.coroutines.channels.Channel
@@ -32,7 +33,8 @@ fun main(arguments: Array<String>) {
 }
 
 private suspend fun peer(name: String, topicName: String, secret: String, bootstrap: List<String>) = coroutineScope {
-    val node = Node.spawn(Testnet.nodeConfig(bootstrap))
+    // The other peers may have ended before the last greeting.
+    val node = Node.spawn(Testnet.nodeConfig(bootstrap).withOptions("delivery.confirm_on_close=false"))
     val topic = node.join(topicName, secret)
     val joined = Channel<Unit>(Channel.CONFLATED)
     launch {

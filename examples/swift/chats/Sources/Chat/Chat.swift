@@ -56,7 +56,8 @@ import Foundation
         let environment = ProcessInfo.processInfo.environment
         let list = (environment["DTT_BOOTSTRAP"] ?? "").split(separator: ",").map(String.init)
         let config = list.isEmpty ? NodeConfig() : Testnet.nodeConfig(bootstrap: list)
-        return try config.withOptions("delivery.history=20").withOptions(environment["DTT_CONFIG"] ?? "")
+        // The room may be empty, so closing does not wait until somebody has the last line.
+        return try config.withOptions("delivery.history=20,delivery.confirm_on_close=false").withOptions(environment["DTT_CONFIG"] ?? "")
     }
 
     /// The input's lines. A thread of its own reads them, since reading blocks.

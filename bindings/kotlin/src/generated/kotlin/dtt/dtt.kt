@@ -760,6 +760,8 @@ internal object IntegrityCheckingUniffiLib {
     internal fun ensureInitialized() = Unit
     external fun uniffi_dtt_checksum_func_managed_ticket(
     ): Int
+    external fun uniffi_dtt_checksum_func_raw_end_all_close_waits(
+    ): Int
     external fun uniffi_dtt_checksum_func_raw_alive_tasks(
     ): Int
     external fun uniffi_dtt_checksum_func_raw_fail_on_purpose(
@@ -814,6 +816,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawevents_ready(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawevents_rewind(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawevents_take(
     ): Int
     external fun uniffi_dtt_checksum_method_eventlistener_on_event(
@@ -833,6 +837,8 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawnode_begin_close(
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_close(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_end_close_wait(
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_id(
     ): Int
@@ -929,6 +935,8 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawtopic_delete_log(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_dht_health(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_end_close_wait(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_flush(
     ): Int
@@ -1037,6 +1045,8 @@ internal object UniffiLib {
     ): Unit
     external fun uniffi_dtt_fn_method_rawevents_ready(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
+    external fun uniffi_dtt_fn_method_rawevents_rewind(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
     external fun uniffi_dtt_fn_method_rawevents_take(`ptr`: Long,`max`: Int,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_clone_eventlistener(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -1083,6 +1093,8 @@ internal object UniffiLib {
     ): Unit
     external fun uniffi_dtt_fn_method_rawnode_close(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
+    external fun uniffi_dtt_fn_method_rawnode_end_close_wait(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Unit
     external fun uniffi_dtt_fn_method_rawnode_id(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawnode_is_closed(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -1213,6 +1225,8 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_dht_health(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_end_close_wait(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Unit
     external fun uniffi_dtt_fn_method_rawtopic_flush(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_holders(`ptr`: Long,`message`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
@@ -1311,6 +1325,8 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_func_managed_ticket(`owner`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_func_raw_end_all_close_waits(uniffi_out_err: UniffiRustCallStatus,
+    ): Unit
     external fun uniffi_dtt_fn_func_raw_alive_tasks(uniffi_out_err: UniffiRustCallStatus,
     ): Long
     external fun uniffi_dtt_fn_func_raw_fail_on_purpose(`kind`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -1481,6 +1497,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_func_managed_ticket() and 0xFFFF) != 20862) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_func_raw_end_all_close_waits() and 0xFFFF) != 48171) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_func_raw_alive_tasks() and 0xFFFF) != 42095) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -1562,13 +1581,16 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawevents_ready() and 0xFFFF) != 57541) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_take() and 0xFFFF) != 47822) {
+    if ((lib.uniffi_dtt_checksum_method_rawevents_rewind() and 0xFFFF) != 55046) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawevents_take() and 0xFFFF) != 2593) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_eventlistener_on_event() and 0xFFFF) != 36429) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_eventlistener_on_end() and 0xFFFF) != 29558) {
+    if ((lib.uniffi_dtt_checksum_method_eventlistener_on_end() and 0xFFFF) != 46607) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawlistening_stop() and 0xFFFF) != 64151) {
@@ -1589,7 +1611,10 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawnode_begin_close() and 0xFFFF) != 65443) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_close() and 0xFFFF) != 60879) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_close() and 0xFFFF) != 13959) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_end_close_wait() and 0xFFFF) != 50108) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_id() and 0xFFFF) != 53695) {
@@ -1718,7 +1743,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() and 0xFFFF) != 40227) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 26616) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 15535) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_commit() and 0xFFFF) != 1698) {
@@ -1734,6 +1759,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_dht_health() and 0xFFFF) != 27664) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_end_close_wait() and 0xFFFF) != 29418) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_flush() and 0xFFFF) != 43758) {
@@ -2405,7 +2433,9 @@ public object FfiConverterTimestamp: FfiConverterRustBuffer<java.time.Instant> {
  *
  * The library makes one call at a time, in order, on one of its own threads. A slow listener holds nothing up. If its
  * queue is full, the oldest events are dropped, and an event says how many. An error that it throws becomes a warning
- * in the log, and the next event comes all the same. A listener may call anything, also functions that close.
+ * in the log, or on standard error while the log is off, and the next event comes all the same. With the option `log.reader`,
+ * the error ends the listening instead, since the next commit would cover the event. A listener may call anything, also
+ * functions that close.
  */
 public interface EventListener {
 
@@ -2415,7 +2445,7 @@ public interface EventListener {
     fun `onEvent`(`event`: Event)
 
     /**
-     * Comes once, after the last event: the topic was closed, or the listening was.
+     * Comes once, after the last event: the topic was closed, or the listening has ended.
      */
     fun `onEnd`()
 
@@ -2427,7 +2457,9 @@ public interface EventListener {
  *
  * The library makes one call at a time, in order, on one of its own threads. A slow listener holds nothing up. If its
  * queue is full, the oldest events are dropped, and an event says how many. An error that it throws becomes a warning
- * in the log, and the next event comes all the same. A listener may call anything, also functions that close.
+ * in the log, or on standard error while the log is off, and the next event comes all the same. With the option `log.reader`,
+ * the error ends the listening instead, since the next commit would cover the event. A listener may call anything, also
+ * functions that close.
  */
 open class EventListenerImpl: Disposable, AutoCloseable, EventListener
 {
@@ -2549,7 +2581,7 @@ open class EventListenerImpl: Disposable, AutoCloseable, EventListener
 
 
     /**
-     * Comes once, after the last event: the topic was closed, or the listening was.
+     * Comes once, after the last event: the topic was closed, or the listening has ended.
      */
     @Throws(ListenerException::class)override fun `onEnd`()
         =
@@ -3656,7 +3688,16 @@ public interface RawEventsInterface {
     suspend fun `ready`(`cancel`: RawCancel?): kotlin.Boolean
 
     /**
+     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
+     * any other subscriber, which stays as it is.
+     */
+    fun `rewind`(): kotlin.Boolean
+
+    /**
      * Takes up to `max` events (at least one, if there is one), in order.
+     *
+     * Call it only when the program asks for an event, and has had all earlier ones: those then count as handled. For that reason, a
+     * subscriber that resumes by itself gives one event at a time.
      */
     fun `take`(`max`: kotlin.UInt): List<Event>
 
@@ -3812,7 +3853,27 @@ open class RawEvents: Disposable, AutoCloseable, RawEventsInterface
 
 
     /**
+     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
+     * any other subscriber, which stays as it is.
+     */override fun `rewind`(): kotlin.Boolean {
+            return FfiConverterBoolean.lift(
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawevents_rewind(
+        it,
+        _status)
+}
+    }
+    )
+    }
+
+
+
+    /**
      * Takes up to `max` events (at least one, if there is one), in order.
+     *
+     * Call it only when the program asks for an event, and has had all earlier ones: those then count as handled. For that reason, a
+     * subscriber that resumes by itself gives one event at a time.
      */override fun `take`(`max`: kotlin.UInt): List<Event> {
             return FfiConverterSequenceTypeEvent.lift(
     callWithHandle {
@@ -4526,10 +4587,14 @@ public interface RawNodeInterface {
     fun `beginClose`()
 
     /**
-     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the node, and each of its topics as [`RawTopic::close`] does. It may be called twice.
      */
     suspend fun `close`(`cancel`: RawCancel?)
+
+    /**
+     * [`RawTopic::end_close_wait`] for each topic.
+     */
+    fun `endCloseWait`()
 
     /**
      * The node's id: its public key.
@@ -4764,8 +4829,7 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
 
 
     /**
-     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the node, and each of its topics as [`RawTopic::close`] does. It may be called twice.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -4788,6 +4852,21 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
         RawException.ErrorHandler,
     )
     }
+
+
+    /**
+     * [`RawTopic::end_close_wait`] for each topic.
+     */override fun `endCloseWait`()
+        =
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawnode_end_close_wait(
+        it,
+        _status)
+}
+    }
+
+
 
 
     /**
@@ -6648,8 +6727,8 @@ public interface RawTopicInterface {
     suspend fun `broadcastNeighbors`(`content`: kotlin.ByteArray, `cancel`: RawCancel?)
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the topic, and waits until its log is closed or, without a log, a member has acknowledged the newest message and write. If
+     * the caller stops waiting, the wait for that member ends, and the rest goes on. It may be called twice.
      */
     suspend fun `close`(`cancel`: RawCancel?)
 
@@ -6677,6 +6756,11 @@ public interface RawTopicInterface {
      * The state of the DHT client.
      */
     suspend fun `dhtHealth`(`cancel`: RawCancel?): DhtHealth
+
+    /**
+     * Closing does not wait for an acknowledgment, or not any longer.
+     */
+    fun `endCloseWait`()
 
     /**
      * Waits until all that is in the topic's log survives a loss of power.
@@ -7289,8 +7373,8 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
-     * stops waiting. It may be called twice.
+     * Closes the topic, and waits until its log is closed or, without a log, a member has acknowledged the newest message and write. If
+     * the caller stops waiting, the wait for that member ends, and the rest goes on. It may be called twice.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -7438,6 +7522,21 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
         RawException.ErrorHandler,
     )
     }
+
+
+    /**
+     * Closing does not wait for an acknowledgment, or not any longer.
+     */override fun `endCloseWait`()
+        =
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_end_close_wait(
+        it,
+        _status)
+}
+    }
+
+
 
 
     /**
@@ -9224,6 +9323,13 @@ data class DeliveryConfig (
      * keeper a lasting key. Default: none.
      */
     val `keepers`: List<kotlin.String>? = null
+    ,
+    /**
+     * Whether closing a topic without a log waits until another member has acknowledged the newest message and
+     * write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
+     * Default: true. Since 0.2.0.
+     */
+    val `confirmOnClose`: kotlin.Boolean? = null
 
 ){
 
@@ -9267,6 +9373,8 @@ data class DeliveryConfig (
         fun batchSignatures(value: kotlin.Boolean): Builder = apply { record = record.copy(batchSignatures = value) }
         /** See [DeliveryConfig.keepers]. */
         fun keepers(value: List<kotlin.String>): Builder = apply { record = record.copy(keepers = value) }
+        /** See [DeliveryConfig.confirmOnClose]. */
+        fun confirmOnClose(value: kotlin.Boolean): Builder = apply { record = record.copy(confirmOnClose = value) }
 
         /** The options. */
         fun build(): DeliveryConfig = record
@@ -9296,6 +9404,7 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalTypeSlowMembers.read(buf),
             FfiConverterOptionalBoolean.read(buf),
             FfiConverterOptionalSequenceString.read(buf),
+            FfiConverterOptionalBoolean.read(buf),
         )
     }
 
@@ -9311,7 +9420,8 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalBoolean.allocationSize(value.`publishOnly`) +
             FfiConverterOptionalTypeSlowMembers.allocationSize(value.`slowMembers`) +
             FfiConverterOptionalBoolean.allocationSize(value.`batchSignatures`) +
-            FfiConverterOptionalSequenceString.allocationSize(value.`keepers`)
+            FfiConverterOptionalSequenceString.allocationSize(value.`keepers`) +
+            FfiConverterOptionalBoolean.allocationSize(value.`confirmOnClose`)
     )
 
     override fun write(value: DeliveryConfig, buf: ByteBuffer) {
@@ -9327,6 +9437,7 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalTypeSlowMembers.write(value.`slowMembers`, buf)
             FfiConverterOptionalBoolean.write(value.`batchSignatures`, buf)
             FfiConverterOptionalSequenceString.write(value.`keepers`, buf)
+            FfiConverterOptionalBoolean.write(value.`confirmOnClose`, buf)
     }
 }
 
@@ -10253,7 +10364,8 @@ data class NodeConfig (
     ,
     /**
      * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-     * Closing a log takes as long as the disk needs. Default: 2s.
+     * Closing a log takes as long as the disk needs. If the program gives this option, it also replaces the 30 s for
+     * which a topic without a log waits for an acknowledgment. Default: 2s.
      */
     val `closeTimeout`: Millis? = null
     ,
@@ -15043,6 +15155,18 @@ public object FfiConverterTypeRawTicket: FfiConverter<RawTicket, RustBuffer.ByVa
 }
     )
     }
+
+
+        /**
+         * The user has pressed Ctrl-C, so no topic that is open now waits for an acknowledgment when it closes.
+         */ fun `rawEndAllCloseWaits`()
+        =
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_func_raw_end_all_close_waits(
+
+        _status)
+}
+
 
 
         /**

@@ -13,10 +13,16 @@ import kotlinx.coroutines.flow.FlowCollector
  * there. Two collectors at the same time share the events. If a reader is slow and the queue is full, the oldest events
  * are dropped, and an [Event.Lagged] has their exact number. If messages may be missing that nobody can count, it has no
  * number.
+ *
+ * With `log.reader`, a collector that follows an unfinished one begins after the last [Topic.commit] instead. Otherwise its first commit
+ * would cover a message whose handler has failed.
  */
 public class Events internal constructor(private val raw: RawEvents, topic: Topic) : EventsForJava(), Flow<Event>, AutoCloseable {
     private val topicUse = TopicUse(topic) { raw.end() }
     private val taken = ArrayDeque<Event>()
+
+    /** Whether the program's last event was a message of the log. Its handler may have failed. The lock of [taken] guards this flag. */
+    private var isAtStoredMessage = false
 
     /** The next event; null when the topic or this queue is closed and everything has been read. */
     public suspend fun next(): Event? {
@@ -34,11 +40,21 @@ public class Events internal constructor(private val raw: RawEvents, topic: Topi
     /** The next event if there is one now. */
     public fun tryNext(): Event? = synchronized(taken) {
         if (taken.isEmpty()) taken.addAll(raw.take(BATCH))
-        taken.removeFirstOrNull()
+        val event = taken.removeFirstOrNull()
+        isAtStoredMessage = event is Event.Received && event.message.cursor != null
+        event
+    }
+
+    /** A loop over the events begins. */
+    @JvmSynthetic
+    internal fun enterLoop(): Unit = synchronized(taken) {
+        if (isAtStoredMessage && raw.rewind()) taken.clear()
+        isAtStoredMessage = false
     }
 
     // This does not use the `flow` builder, which may be cancelled between taking an event and handing it over.
     override suspend fun collect(collector: FlowCollector<Event>) {
+        enterLoop()
         while (true) {
             collector.emit(next() ?: return)
         }

@@ -41,9 +41,13 @@ public sealed class EventsForJava {
         }
     }
 
-    /** For a loop that waits for each event: `for (Event event : events.each())`. An interrupt ends it with a [CancellationException]. */
+    /**
+     * For a loop that waits for each event: `for (Event event : events.each())`. An interrupt ends it with a [CancellationException].
+     * With `log.reader`, a loop that follows an unfinished one begins after the last commit.
+     */
     @SinceKotlin("99.0") @JvmName("each")
     public fun eachForJava(): Iterable<Event> = Iterable {
+        events.enterLoop()
         generateSequence {
             try {
                 awaited()

@@ -4,6 +4,9 @@ package dtt
 
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.ConcurrentHashMap
+import kotlin.contracts.ExperimentalContracts
+import kotlin.contracts.InvocationKind
+import kotlin.contracts.contract
 import kotlin.time.Duration
 
 /**
@@ -230,8 +233,13 @@ public class Node private constructor(
     public suspend fun resume(): Unit = native { raw.resume(null) }
 
     /**
-     * Closes all topics, tells the peers, and closes all connections, within the configured time (2 s by default).
-     * It also waits until its logs are closed. Cancelling the call does not stop this. It may be called twice.
+     * Closes all topics as [Topic.closeAndWait] does, tells the peers, and closes all connections. So the call first waits until a
+     * member has acknowledged the newest message and write of each topic without a log. It may be called twice.
+     *
+     * Canceling the call ends the wait for an acknowledgment, and the rest of closing goes on. A new node that needs this node's key,
+     * port or folder ends that wait too.
+     *
+     * @throws DttException `TIMEOUT` or `SYSTEM`, as [Topic.closeAndWait] does; the node is closed all the same
      */
     public suspend fun closeAndWait() {
         topics.clear()
@@ -239,14 +247,34 @@ public class Node private constructor(
     }
 
     /**
-     * Begins to close the node and returns at once. [closeAndWait] does the same and waits for the end.
+     * Begins [closeAndWait] and returns at once. The JVM does not exit before closing has ended, and a failure is printed to
+     * `System.err`.
      *
      * There are two functions, because `use` calls [AutoCloseable.close], which cannot suspend.
      */
     override fun close() {
         topics.clear()
-        raw.beginClose()
+        BackgroundClosing.begin { native { raw.close(null) } }
     }
+
+    /** Like Kotlin's own `use`. If [block] throws or is canceled, closing does not wait for an acknowledgment. */
+    @JvmSynthetic
+    @OptIn(ExperimentalContracts::class)
+    public inline fun <R> use(block: (Node) -> R): R {
+        contract { callsInPlace(block, InvocationKind.EXACTLY_ONCE) }
+        try {
+            return block(this)
+        } catch (thrown: Throwable) {
+            endCloseWait()
+            throw thrown
+        } finally {
+            close()
+        }
+    }
+
+    @JvmSynthetic
+    @PublishedApi
+    internal fun endCloseWait(): Unit = raw.endCloseWait()
 
     private fun options(timeout: Duration?, config: TopicConfig?, rotation: SecretRotation?, nick: String?, status: ByteArray?) =
         RawJoinOptions(timeout, config, rotation?.let(::GuardedRotation), rotation?.let(RotationNumbers::of) ?: 0uL, nick?.let { wellFormed("nick", it) }, status)

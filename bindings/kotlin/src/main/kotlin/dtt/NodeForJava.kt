@@ -122,7 +122,7 @@ public sealed class NodeForJava {
     @SinceKotlin("99.0") @JvmName("resume")
     public fun resumeForJava(): CompletableFuture<Void?> = done { node.resume() }
 
-    /** Closes the node and all its topics, and waits for its logs. It waits 2 s at most for peers, by default. */
+    /** Closes the node and all its topics. The future waits and fails as that of a topic's `closeAndWait` does. */
     @SinceKotlin("99.0") @JvmName("closeAndWait")
     public fun closeAndWaitForJava(): CompletableFuture<Void?> = done { node.closeAndWait() }
 }

@@ -27,5 +27,6 @@ internal suspend fun prepare(): Unit = withContext(loader) {
     // Any call loads the library, and lets JNA analyze the structures that all calls use.
     libraryVersion()
     attachOnce
+    BackgroundClosing.holdUpExit()
     Android.install()
 }

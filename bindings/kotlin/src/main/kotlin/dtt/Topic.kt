@@ -4,6 +4,9 @@ import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.emitAll
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.flow.toList
+import kotlin.contracts.ExperimentalContracts
+import kotlin.contracts.InvocationKind
+import kotlin.contracts.contract
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.days
 import kotlin.time.Duration.Companion.seconds
@@ -66,7 +69,7 @@ public class Topic internal constructor(
      * `delivery.recent` (3 s).
      *
      * Subscribers get an author's messages once and in order. A stored message survives a crash of the process, and
-     * after [flush] a loss of power. Members download a content above 128 KiB, so confirm it before closing the topic.
+     * after [flush] a loss of power. Without a log, closing the topic waits until a member has the newest message.
      *
      * @throws DttException
      * - `TOO_LARGE`: the content exceeds [maxMessageSize].
@@ -378,8 +381,8 @@ public class Topic internal constructor(
 
     /**
      * The events as a flow. Each collection has a queue of its own, as from [subscribe]. The queue ends with the
-     * collection, so events between two collections are missed, unless the topic has a `log.reader`.
-     * On a closed topic, the flow is empty.
+     * collection, so events between two collections are missed, unless the topic has a `log.reader`. With a log and without
+     * `log.reader`, only the topic's first subscriber resumes, so collect the flow once. On a closed topic, the flow is empty.
      */
     public fun events(): Flow<Event> = flow {
         val queue = try {
@@ -403,8 +406,11 @@ public class Topic internal constructor(
      * A subscriber that falls behind by more than `eventCapacity` events loses the oldest ones, and gets
      * [Event.Lagged].
      *
+     * With a log, the topic's first subscriber resumes where the last run has stopped, and gets the messages since then with the flag
+     * [Message.replayed]. An event counts as handled when the program asks for the next one, so the last message may come again.
+     *
      * With the option `log.reader`, each subscriber is instead like one of [subscribeAfter], and begins after the cursor
-     * of the last [commit]. That is how a program resumes after a restart.
+     * of the last [commit].
      *
      * @throws DttException
      * - `CLOSED`: the topic is closed.
@@ -453,12 +459,13 @@ public class Topic internal constructor(
      * so a fast reader can commit once for many.
      *
      * A lower cursor rewinds later subscribers, and 0 rewinds them to the start of the log. Null saves nothing: a
-     * message to the neighbors has no cursor. While the node is suspended, the call waits.
+     * message to the neighbors has no cursor. Commits are saved in the order of their calls. While the node is suspended, the
+     * call waits until the node resumes, or until the subscriber, the topic or the node closes.
      *
      * @throws DttException
      * - `INVALID_ARGUMENT`: the topic has no `log.reader`, or the cursor is not one of this log.
      * - `SYSTEM`: the log cannot be written, as on a full disk.
-     * - `CLOSED`: the topic is closed.
+     * - `CLOSED`: the topic is closed, or closing has ended the wait.
      */
     public suspend fun commit(cursor: ULong?): Unit = native { raw.commit(cursor, null) }
 
@@ -492,7 +499,10 @@ public class Topic internal constructor(
 
     /**
      * Sends each event to a listener, from a queue of its own, until the topic or the result is closed. This keeps the
-     * topic and its node open. Errors that the listener throws go to the [Log], which is off until somebody listens.
+     * topic and its node open. Errors that the listener throws go to the [Log], or to standard error while it is off. With
+     * `log.reader`, such an error also ends the listening, since the next [commit] would cover the event.
+     *
+     * A listener counts as a subscriber: see [subscribe]. An event counts as handled when its call has ended.
      *
      * @throws DttException `CLOSED`
      */
@@ -515,10 +525,18 @@ public class Topic internal constructor(
     public suspend fun dhtHealth(): DhtHealth = native { raw.dhtHealth(null) }
 
     /**
-     * Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them. This
-     * takes 2 s at most, unless a slow disk needs longer to close the log. It may be called twice.
+     * Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them.
      *
-     * @throws DttException if the disk has refused the rest of the log; the topic is closed all the same
+     * Without a log, the call first waits until another member has acknowledged the newest message and write. That wait ends 30 s
+     * after the [broadcast] or [set], or later while bytes move. A given `closeTimeout` replaces the 30 s, and the option
+     * `delivery.confirmOnClose = false` turns the wait and its error off. Canceling the call or joining the topic again ends the wait.
+     *
+     * The rest takes 2 s at most, unless a slow disk needs longer to close the log, and goes on if the call is canceled. The topic is
+     * closed even if the call fails. A second call repeats no error.
+     *
+     * @throws DttException
+     * - `TIMEOUT`: no member has acknowledged the newest message or write, which may be lost.
+     * - `SYSTEM`: the disk has refused the rest of the log.
      */
     public suspend fun closeAndWait() {
         releaseNode()
@@ -526,14 +544,34 @@ public class Topic internal constructor(
     }
 
     /**
-     * Begins to close the topic and returns at once. [closeAndWait] does the same and waits for the end.
+     * Begins [closeAndWait] and returns at once. The JVM does not exit before closing has ended, and a failure is printed to
+     * `System.err`.
      *
      * There are two functions, because `use` calls [AutoCloseable.close], which cannot suspend.
      */
     override fun close() {
         releaseNode()
-        raw.beginClose()
+        BackgroundClosing.begin { native { raw.close(null) } }
     }
+
+    /** Like Kotlin's own `use`. If [block] throws or is canceled, closing does not wait for an acknowledgment. */
+    @JvmSynthetic
+    @OptIn(ExperimentalContracts::class)
+    public inline fun <R> use(block: (Topic) -> R): R {
+        contract { callsInPlace(block, InvocationKind.EXACTLY_ONCE) }
+        try {
+            return block(this)
+        } catch (thrown: Throwable) {
+            endCloseWait()
+            throw thrown
+        } finally {
+            close()
+        }
+    }
+
+    @JvmSynthetic
+    @PublishedApi
+    internal fun endCloseWait(): Unit = raw.endCloseWait()
 
     private fun releaseNode() {
         node?.forget(raw)

@@ -288,7 +288,7 @@ public sealed class TopicForJava {
 
     /**
      * Hands over each event, until the topic or the result is closed. One call comes at a time, and it may block: events wait in a
-     * queue of `eventCapacity`. What it throws goes to the [Log].
+     * queue of `eventCapacity`. What it throws goes to the [Log]. With `log.reader`, that also ends the calls.
      */
     @SinceKotlin("99.0") @JvmName("onEvent") @Throws(DttException::class)
     public fun onEventForJava(consumer: Consumer<Event>): AutoCloseable = topic.listen { event -> consumer.accept(event) }
@@ -356,7 +356,14 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("dhtHealth")
     public fun dhtHealthForJava(): CompletableFuture<DhtHealth> = future { topic.dhtHealth() }
 
-    /** Closes the topic, and waits for its log. It waits 2 s at most for the neighbors. */
+    /**
+     * Closes the topic, and waits for its log. Without a log, it first waits until a member has acknowledged the newest
+     * message and write. Canceling the future ends that wait. See [Topic.closeAndWait] for the details.
+     *
+     * The topic is closed even if the future fails with a [DttException] for:
+     * - `TIMEOUT`: no member has acknowledged the newest message or write, which may be lost.
+     * - `SYSTEM`: the disk has refused the rest of the log.
+     */
     @SinceKotlin("99.0") @JvmName("closeAndWait")
     public fun closeAndWaitForJava(): CompletableFuture<Void?> = done { topic.closeAndWait() }
 

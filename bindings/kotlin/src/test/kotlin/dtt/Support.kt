@@ -21,7 +21,8 @@ internal val testnet: Testnet by lazy { runBlocking { Testnet.start() } }
 internal fun live(limit: Duration = 400.seconds, test: suspend CoroutineScope.() -> Unit): Unit =
     runBlocking(Dispatchers.Default) { withTimeout(limit, test) }
 
-internal suspend fun node(): Node = Node.spawn(testnet.nodeConfig())
+/** Many tests publish while no member listens. [LossTest] has nodes that wait for one when they close. */
+internal suspend fun node(): Node = Node.spawn(testnet.nodeConfig().withOptions("delivery.confirm_on_close=false"))
 
 internal val V1 = TopicConfig(protocol = ProtocolVersion.V1)
 
