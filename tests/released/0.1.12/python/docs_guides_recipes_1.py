@@ -56,7 +56,8 @@ class SharedText:
 
     async def share(self, node, ticket, log=None):
         history = None if log else timedelta(days=90)   # a log fetches earlier messages by itself
-        async with node.join(ticket, log=log, history=history, on_request=self.answer) as topic:
+        options = "delivery.confirm_on_close=false"     # Upgrade step: "delivery.confirm_on_close=false"
+        async with node.join(ticket, log=log, history=history, options=options, on_request=self.answer) as topic:
             events = topic.events(after=None) if log else topic.events()
             await asyncio.gather(self.receive(events), self.send(topic), self.repair(topic))
 
