@@ -58,6 +58,7 @@ pub(crate) mod time;
 pub(crate) mod timeline;
 #[cfg(feature = "net")]
 pub(crate) mod timer_queue;
+#[cfg(feature = "net")]
 pub(crate) mod token_bucket;
 pub(crate) mod trailing;
 #[cfg(feature = "net")]
