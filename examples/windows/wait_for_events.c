@@ -43,7 +43,7 @@ int main(void) {
                 heard = 1;
             }
             dtt_event_free(event);
-            if (kind == DTT_EVENT_NEIGHBOR_UP && dtt_topic_broadcast(topic[who], (const uint8_t *)"hello", 5, &error) != DTT_OK)
+            if (who == 0 && kind == DTT_EVENT_NEIGHBOR_UP && dtt_topic_broadcast(topic[who], (const uint8_t *)"hello", 5, &error) != DTT_OK)
                 return failed("broadcast", error);
         }
         if (status != DTT_EMPTY) return failed("try_recv", error);
