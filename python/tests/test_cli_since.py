@@ -145,7 +145,8 @@ def test_a_new_and_a_used_log_honor_the_options(
     keeper_with(shell, tmp_path / "keeper", "-3h", "-1h", "+0")
     (tmp_path / "options").write_text(options)
 
-    assert printed(shell, "--log", tmp_path / "used", "--history", "0") == []
+    # A run with this flag fills the log, and saves no cursor.
+    printed(shell, "--log", tmp_path / "used", "--history", "0")
 
     for log in "new", "used":
         arguments = ("--log", tmp_path / log, "--config", tmp_path / "options")

@@ -126,7 +126,7 @@ def test_a_call_that_nobody_has_fetched_is_let_go_in_a_child(testnet: dtt.Testne
         + """
 import time
 
-started = dtt._dtt.start_node(dtt.Node(config).config, False)
+started = dtt._dtt.start_node(dtt.Node(config).config, False, True)
 while not started.done():
     time.sleep(0.01)
 
