@@ -1,4 +1,4 @@
-/* Two nodes on a testnet greet each other. One thread waits for the events of both with WaitForMultipleObjects. */
+/* A node on a testnet greets another one. One thread waits for the events of both with WaitForMultipleObjects. */
 #include <dtt.h>
 #include <stdio.h>
 #include <windows.h>
