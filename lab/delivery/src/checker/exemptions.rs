@@ -21,6 +21,7 @@ use crate::{
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
 /// The default.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const ACKNOWLEDGMENT_WAIT: Duration = Duration::from_secs(30);
 const NOTICING: Duration = Duration::from_secs(30);
 const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// replication.md: a message may have been forgotten "If marks date it at most 60 s after the horizon".
@@ -172,6 +173,27 @@ impl Model<'_> {
     /// errors.md has an error for "The owner's disk is full".
     pub(super) fn has_full_disk(&self, member: usize) -> bool {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::FullDisk(who, true) if *who == member))
+    }
+
+    /// Until when closing may wait before its `close_timeout` begins. events.md: "The wait ends 30 s after that `broadcast` or `set`, or later
+    /// while bytes are moving."
+    pub(super) fn acknowledgment_deadline(&self, process: usize, closes: &Range<Duration>) -> Duration {
+        let member = self.member(process);
+        if member.log.is_some() || member.skips {
+            return closes.start;
+        }
+
+        let messages = self.trace.published.values().filter(|it| it.process == process).map(|it| it.at);
+        let writes =
+            self.trace.values.writes.iter().filter(|it| it.process == process).map(|it| it.time.end.min(closes.end));
+        // Bytes have moved as long as another member has got messages of this process.
+        let is_own = |seen: &Seen| seen.message().is_some_and(|id| Some(id.author) == self.trace.processes[process].id);
+        let events = self.trace.processes.iter().flat_map(|other| other.plain.iter().chain(&other.cursor));
+        let arrivals = events.filter(|(at, seen)| *at < closes.end && is_own(seen)).map(|(at, _)| *at);
+
+        let Some(latest) = messages.chain(writes).chain(arrivals).max() else { return closes.start };
+        // results.md: "the wait for an acknowledgment lasts at least 1.5 s".
+        (latest + ACKNOWLEDGMENT_WAIT).max(closes.start + Duration::from_millis(1500))
     }
 
     /// events.md: "On a slow disk, that can take longer than `close_timeout`."
