@@ -382,6 +382,7 @@ OTHERS: dict[str, tuple[Any, str]] = {
     "int": (777, "777"),
     "int | None": (77, "77"),
     "Duration": (7.777, "7777ms"),
+    "Duration | None": (7.777, "7777ms"),
     "str | None": ("192.0.2.1", "192.0.2.1"),
     "Sequence[str] | None": (["192.0.2.1:1", "router.example:2"], "192.0.2.1:1,router.example:2"),
     "Sequence[str]": (["127.0.0.1:7", "[::1]:8"], "127.0.0.1:7,[::1]:8"),

@@ -41,7 +41,7 @@ def test_without_logging_nothing_is_written(testnet: dtt.Testnet) -> None:
         "import sys, dtt\n"
         "from dtt import blocking\n"
         "with blocking.Node(dtt.Testnet.node_config_for(sys.argv[1].split(','))) as node:\n"
-        "    with node.join('quiet', secret=b's') as topic:\n"
+        "    with node.join('quiet', secret=b's', options='delivery.confirm_on_close=false') as topic:\n"
         "        topic.broadcast(b'x')\n",
         ",".join(testnet.bootstrap),
     )
