@@ -4,6 +4,7 @@
 //! controller here wraps either of them, and lets [`round_trips`] and [`repeated_close`] see the packets too.
 
 mod cubic;
+mod first_flight;
 mod repeated_close;
 mod round_trips;
 
@@ -18,7 +19,7 @@ use noq_proto::{
     congestion::{Bbr3Config, Controller, ControllerFactory, ControllerMetrics},
 };
 
-use self::{cubic::MessageCubic, repeated_close::RepeatedClose, round_trips::RoundTrips};
+use self::{cubic::MessageCubic, first_flight::FirstFlight, repeated_close::RepeatedClose, round_trips::RoundTrips};
 use crate::base::congestion::Delays;
 
 #[derive(Debug)]
@@ -33,14 +34,17 @@ impl ControllerFactory for PathControllerFactory {
         } else {
             Box::new(MessageCubic::new(now, mtu))
         };
+        let first_flight = self.bbr.then(|| FirstFlight::new(algorithm.initial_window()));
         let round_trips = RoundTrips::new(now, mtu);
-        Box::new(PathController { algorithm, round_trips, repeated_close: RepeatedClose::default() })
+        Box::new(PathController { algorithm, first_flight, round_trips, repeated_close: RepeatedClose::default() })
     }
 }
 
 #[derive(Debug)]
 struct PathController {
     algorithm: Box<dyn Controller>,
+    /// Only with BBR. Cubic's window shrinks only after a loss.
+    first_flight: Option<FirstFlight>,
     round_trips: RoundTrips,
     repeated_close: RepeatedClose,
 }
@@ -69,6 +73,9 @@ impl Controller for PathController {
     fn on_packet_sent(&mut self, now: Instant, bytes: u16, pn: u64) {
         self.round_trips.on_sent(now, bytes, pn);
         self.repeated_close.on_acknowledgment_asked();
+        if let Some(first_flight) = &mut self.first_flight {
+            first_flight.on_sent(bytes);
+        }
         self.algorithm.on_packet_sent(now, bytes, pn);
     }
 
@@ -83,6 +90,9 @@ impl Controller for PathController {
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
         self.round_trips.on_answer(now, in_flight);
+        if let Some(first_flight) = &mut self.first_flight {
+            first_flight.on_answer(in_flight, app_limited);
+        }
         self.algorithm.on_end_acks(now, in_flight, app_limited, largest_acked);
     }
 
@@ -95,6 +105,9 @@ impl Controller for PathController {
         bytes: u64,
         pn: u64,
     ) {
+        if let Some(first_flight) = &mut self.first_flight {
+            first_flight.on_congestion();
+        }
         self.algorithm.on_congestion_event(now, sent, is_persistent, is_ecn, bytes, pn);
     }
 
@@ -116,12 +129,15 @@ impl Controller for PathController {
     }
 
     fn window(&self) -> u64 {
-        self.algorithm.window()
+        let least = self.first_flight.map_or(0, |first_flight| first_flight.least_window());
+        self.algorithm.window().max(least)
     }
 
     fn metrics(&self) -> ControllerMetrics {
         let mut metrics = self.algorithm.metrics();
-        metrics.pacing_rate = self.repeated_close.pacing_rate().or(metrics.pacing_rate);
+        let least_rate = self.first_flight.map_or(0, |first_flight| first_flight.least_pacing_rate());
+        let usual_rate = metrics.pacing_rate.map(|rate| rate.max(least_rate));
+        metrics.pacing_rate = self.repeated_close.pacing_rate().or(usual_rate);
         metrics
     }
 
