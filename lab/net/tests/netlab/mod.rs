@@ -291,7 +291,7 @@ mod full {
     /// It ends before the node refreshes its outside addresses, which it does ten minutes after its last probe.
     #[test]
     fn idle_home_relay() {
-        relays::idle_home_relay(Duration::from_secs(560));
+        relays::idle_home_relay(Duration::from_secs(540));
     }
 
     #[test]

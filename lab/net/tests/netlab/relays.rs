@@ -332,19 +332,15 @@ pub(crate) fn dead_relay() {
     }
 }
 
-/// An idle node keeps the one connection to its home relay. It does not probe the relay, and rarely searches for a router with UPnP.
+/// A node settles at its home relay: for this long, it neither probes the relay, nor opens or closes a connection to it. A node that left
+/// its relay when idle would choose it again each minute. The node also searches ever more rarely for a router with UPnP.
 pub(crate) fn idle_home_relay(time: Duration) {
-    /// A node probes its relays for 30 s after it has chosen one.
-    const UNTIL_IDLE: Duration = Duration::from_secs(45);
-
     let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
     let options = [&options_for(&relay)[..], &["port_mapping=true".into()]].concat();
     let mut alone = [Swarm::of(vec![home(&world, Nat::KeepsPorts, 1, &options)], "idle")];
     alone[0].join_all().unwrap();
     says(&mut alone, "address", &RELAY.to_string());
-    says(&mut alone, "stored", "true");
-    thread::sleep(UNTIL_IDLE);
 
     let namespace = alone[0].peers()[0].host().namespace();
     let rules = format!(
@@ -357,15 +353,26 @@ pub(crate) fn idle_home_relay(time: Duration) {
         add rule inet idle out udp dport 1900 counter name searches"
     );
     namespace.nft(&rules).unwrap();
-    thread::sleep(time);
-
     let packets = |counter: &str| -> u64 {
         let listed = namespace.nft(&format!("list counter inet idle {counter}")).unwrap();
         listed.split_whitespace().skip_while(|word| *word != "packets").nth(1).unwrap().parse().unwrap()
     };
-    assert_eq!(packets("probes"), 0, "the node has probed its relay, or has opened or closed a connection to it");
-    // A search has three packets.
+
+    let begin = Instant::now();
+    let mut probes = 0;
+    let mut quiet_since = begin;
+    while quiet_since.elapsed() < time {
+        assert!(quiet_since < begin + LIMIT, "the node does not settle at its relay");
+        thread::sleep(Duration::from_secs(1));
+        let before = std::mem::replace(&mut probes, packets("probes"));
+        if probes != before {
+            quiet_since = Instant::now();
+        }
+    }
+
+    // A search has three packets. The interval between searches begins at 30 s, and doubles.
     let searches = packets("searches") / 3;
-    assert!(searches <= time.as_secs().div_ceil(120), "{searches} searches for a router");
+    let intervals = (begin.elapsed().as_secs() / 30 + 1).ilog2();
+    assert!(searches <= u64::from(intervals) + 1, "{searches} searches for a router");
     says(&mut alone, "address", &RELAY.to_string());
 }
