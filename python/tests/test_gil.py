@@ -78,7 +78,7 @@ def test_the_lock_is_released_while_a_peer_does_not_answer(testnet: dtt.Testnet,
     try:
         calls: dict[str, Callable[[], object]] = {
             "close": node.close,
-            "the end of the process": dtt._dtt.close_all_nodes,
+            "the end of the process": lambda: dtt._dtt.close_all_nodes(False),
         }
         _assert_others_had_turns(name, calls[name])
     finally:

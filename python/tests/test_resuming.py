@@ -97,7 +97,7 @@ def fail_behind_generator(topic: blocking.Topic) -> None:
 
 
 def fail_behind_variable(topic: blocking.Topic) -> None:
-    events = filter(None, topic)
+    events: Iterable[dtt.Event] = filter(lambda event: isinstance(event, dtt.Received), topic)
     for event in events:
         handle(event)
 
