@@ -7,7 +7,7 @@ use super::{
     settings::settings,
     table::{Limits, number_before, parse_size, parse_time},
 };
-use crate::base::{error::Result, home::expand_home};
+use crate::base::{error::Result, home::expand_home, probe};
 
 /// A hundred years are forever.
 const MAX_KEEP: Duration = Duration::from_secs(36_500 * 24 * 3600);
@@ -123,6 +123,17 @@ impl LogConfig {
 
     pub(crate) fn ignoring_resume_point(self, ignores_resume_point: bool) -> Self {
         Self { ignores_resume_point, ..self }
+    }
+
+    /// Lets the simulation replace the default limits, which none of its workloads would reach.
+    pub(crate) fn probe_defaults(&mut self) {
+        if !self.is_keep_given {
+            let seconds = probe::limit("default_log_keep", self.keep.as_secs() as usize);
+            self.keep = Duration::from_secs(seconds as u64);
+        }
+        if !self.is_size_given {
+            self.size = probe::limit("default_log_size", self.size);
+        }
     }
 
     /// Raises each limit that the program has not given to the one that a keeper has saved, as a line `key=value`.

@@ -51,6 +51,7 @@ enum LoadedIndex {
 pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
     let file = File::open(path, &key)?;
     let mut config = config.clone();
+    config.probe_defaults();
     if let Some(saved) = file.with_rebuild(limits::load)? {
         config.raise_to_saved(&saved);
     }

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use dtt_core::MessageId;
 
 use super::{
-    model::{Model, OVERHEAD, ids},
+    model::{Model, ids},
     subscriber::Subscriber,
-    trimming::{HEADROOM, SPARED},
     violation,
 };
 use crate::world::CONVERGENCE;
@@ -22,9 +21,6 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
     let (answers, log) = (process.last.as_ref().filter(|_| reader.has_cursor)?, model.member(reader.process).log?);
     let (member, end) = (process.member, trace.samples.last()?.at);
     let retained: BTreeSet<MessageId> = ids(&answers.stored).collect();
-    // threats.md: a liar can misstate ages, so "that a full log trims a message before older ones".
-    let may_trim_any =
-        !model.are_correct() && log.size.is_some() && model.trimmable[member].values().any(|at| *at <= end);
     let may_be_gone = |id: &MessageId| !model.is_intact(member) || model.may_have_trimmed(member, id, end);
     for (id, published) in &trace.published {
         let got = reader.got.get(id);
@@ -33,7 +29,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
                 return violation(8, id, "exceeds delivery.max_payload");
             }
             let is_old = log.keep.is_some() && got.is_some_and(|at| *at + CONVERGENCE < trace.settled);
-            if is_old {
+            if is_old && !model.may_spare(member, id) {
                 return violation(8, id, "outlives log.keep");
             }
         } else if !may_be_gone(id) {
@@ -41,22 +37,24 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
                 return violation(5, id, "is not in its author's log");
             }
             let was_there = got.is_some_and(|got| answers.read_at.is_none_or(|read_at| *got <= read_at));
-            if was_there && !may_trim_any {
+            if was_there {
                 return violation(6, id, "has left the log");
             }
-        } else if let Some(size) = log.size.filter(|_| log.keep.is_none() && model.is_intact(member)) {
+        } else if model.is_intact(member) {
             // Later messages may have come after the log was read.
-            if published.size < size / 2
-                && got.is_some_and(|at| *at < trace.settled)
-                && is_trimmed_too_early(model, reader, &retained, id, size)
-            {
-                return violation(8, id, "was trimmed before an older message of its session");
+            let is_settled = got.is_some_and(|at| *at < trace.settled);
+            if is_settled && is_trimmed_too_early(model, reader, &retained, id) {
+                return violation(8, id, "was trimmed before a message of its author that was stored earlier");
             }
         }
     }
     let size = log.size?;
-    let bytes: usize = retained.iter().filter_map(|id| trace.published.get(id)).map(|it| it.size).sum();
-    if bytes > size {
+    let bytes_of = |counts: &dyn Fn(&MessageId) -> bool| -> usize {
+        retained.iter().filter(|id| counts(id)).filter_map(|id| trace.published.get(id)).map(|it| it.size).sum()
+    };
+    let bytes = bytes_of(&|_| true);
+    // files.md: a log that spares messages "can hold up to twice `log.size`".
+    if bytes_of(&|id| !model.may_spare(member, id)) > size || bytes > 2 * size {
         return Some(format!("guarantee 8: the log has {bytes} bytes"));
     }
     let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);
@@ -64,25 +62,15 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
         .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
 }
 
-/// files.md: "Apart from that reserve, the log never trims newer messages to make room for old messages that the node fetches. But if
-/// earlier trimming has left enough free space, the log may store a fetched old message in that space."
+/// files.md: a full log "deletes its messages in the order in which it has stored them". The reserve for quiet authors treats all messages
+/// of one author alike.
 fn is_trimmed_too_early(
     model: &Model<'_>,
     reader: &Subscriber,
     retained: &BTreeSet<MessageId>,
     trimmed: &MessageId,
-    size: usize,
 ) -> bool {
-    let (published, older) = (&model.trace.published, MessageId::new(trimmed.author, trimmed.session, 0)..*trimmed);
-    let is_newer = |id: &MessageId| published[id].began >= published[trimmed].began && reader.accounts_for(id);
-    let others = published.iter().filter(|(id, _)| !older.contains(id) && (retained.contains(id) || is_newer(id)));
-    let needed: usize = others.map(|(_, it)| it.size + OVERHEAD).sum();
-
-    // Older messages of other authors may have been in the reserve at that time, even if the log has trimmed them since.
-    let has_passed = |id: &MessageId| reader.got.contains_key(id) && !retained.contains(id) && !is_newer(id);
-    let passed = published.iter().filter(|(id, _)| id.author != trimmed.author && has_passed(id));
-    let reserved = passed.map(|(_, it)| it.size + OVERHEAD).sum::<usize>().min(size / SPARED);
-
-    let had_room = needed + reserved <= size - size / HEADROOM;
-    retained.range(older).any(|id| had_room || reader.got.get(id) < reader.got.get(trimmed))
+    let member = model.trace.processes[reader.process].member;
+    let was_stored_earlier = |id: &MessageId| reader.got.get(id).is_some_and(|at| Some(at) < reader.got.get(trimmed));
+    retained.iter().any(|id| id.author == trimmed.author && was_stored_earlier(id) && !model.may_spare(member, id))
 }

@@ -34,6 +34,11 @@ pub(super) fn check_calls(model: &Model<'_>) -> Vec<String> {
 
 fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
     match (call.kind, call.outcome) {
+        (OperationKind::Publish, Outcome::Failed(ErrorKind::System))
+            if model.may_be_full_of_own(model.trace.processes[call.process].member, call.time.end) =>
+        {
+            None
+        }
         (OperationKind::Publish | OperationKind::Flush | OperationKind::Backup, Outcome::Failed(error)) => {
             (!may_fail(model, call, error)).then_some("a call fails without a fault")
         }

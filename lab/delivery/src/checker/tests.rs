@@ -411,11 +411,11 @@ fn a_log_has_its_durable_messages_before_it_meets_anybody() {
 }
 
 #[test]
-fn a_log_keeps_an_older_message_than_a_trimmed_one_only_in_room_that_was_left() {
+fn a_log_trims_the_messages_of_an_author_in_the_order_of_their_arrival() {
     // The log has 10,000 bytes, and has trimmed message 1.
-    let is_found = |order: [u64; 3], last_size| {
+    let is_found = |order: [u64; 3]| {
         let mut run = Run::correct().with_keeper().with(|trace| {
-            for (number, size) in [(0, 1000), (1, 3000), (2, last_size)] {
+            for (number, size) in [(0, 1000), (1, 3000), (2, 8000)] {
                 trace.published.get_mut(&id(number)).unwrap().size = size;
             }
             let process = &mut trace.processes[1];
@@ -426,9 +426,8 @@ fn a_log_keeps_an_older_message_than_a_trimmed_one_only_in_room_that_was_left() 
         run.0.members[1].log = Some(Log { size: Some(10_000), ..Log::default() });
         run.violated().contains(&"guarantee 8".to_owned())
     };
-    assert!(is_found([0, 1, 2], 8000));
-    assert!(is_found([1, 2, 0], 5700));
-    assert!(!is_found([1, 2, 0], 5701));
+    assert!(is_found([0, 1, 2]));
+    assert!(!is_found([1, 2, 0]));
 }
 
 #[test]

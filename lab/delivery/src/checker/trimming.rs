@@ -1,25 +1,23 @@
 //! From when on the limits of a log allow it to trim a message. Quotations are from persistence.md, files.md, limits.md
 //! and guarantees.md, unless they name a page.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use dtt_core::MessageId;
 
-use super::{
-    exemptions::IDLE_TIMEOUT,
-    model::{Model, OVERHEAD, Times},
-};
+use super::model::{Model, OVERHEAD, Times, ids};
 use crate::{scenario::Step, trace::Seen};
 
 /// "The log aims to shrink to 95% of `log.size`": it frees one part in this many.
-pub(super) const HEADROOM: usize = 20;
+const HEADROOM: usize = 20;
 /// "Up to a quarter of `log.size` is reserved for the authors whose messages take the least space. As long as the messages of those
 /// authors together fit in that quarter, the log deletes the messages of other authors instead."
-pub(super) const SPARED: usize = 4;
+const SPARED: usize = 4;
 /// What the record of a gap takes.
 const GAP: usize = 128;
-/// Messages of different sessions that are this close have no certain order.
-const SIMULTANEOUS: Duration = Duration::from_secs(1);
+
+/// The place of each message among those that a member's subscriber with a cursor has got. That is the order in which the log stored them.
+type Places = BTreeMap<MessageId, usize>;
 
 /// Something that may take room in a log from some time on.
 struct Entry {
@@ -33,11 +31,12 @@ impl Model<'_> {
     pub(super) fn trimming_times(&self, member: usize) -> Times {
         let Some(log) = self.scenario.members[member].log else { return Times::new() };
         let entries = self.entries(member);
+        let places = self.places(member);
         let mut times = Times::new();
         for (id, published) in &self.trace.published {
             // `log.keep` "counts from when this node stored the message".
             let expired = log.keep.map(|keep| published.began + keep);
-            let displaced = log.size.and_then(|size| self.displaced_at(member, id, &entries, size));
+            let displaced = log.size.and_then(|size| self.displaced_at(member, id, &entries, &places, size));
             let earliest = expired.into_iter().chain(displaced).min();
             times.extend(earliest.map(|at| (*id, at)));
         }
@@ -73,37 +72,70 @@ impl Model<'_> {
         sizes.into_iter().flatten().map(|size| size + OVERHEAD).sum()
     }
 
-    /// "Apart from that reserve, the log never trims newer messages to make room for old messages", so older ones count only up to the reserve.
-    fn displaced_at(&self, member: usize, id: &MessageId, entries: &[Entry], size: usize) -> Option<Duration> {
-        let (mut older, mut newer) = (0, 0);
+    fn places(&self, member: usize) -> Places {
+        let events = self.processes_of(member).flat_map(|it| &self.trace.processes[it].cursor);
+        let mut places = Places::new();
+        for (place, id) in ids(events.map(|(_, seen)| seen)).enumerate() {
+            places.entry(id).or_insert(place);
+        }
+        places
+    }
+
+    /// A full log "deletes its messages in the order in which it has stored them", so earlier ones count only up to the reserve.
+    fn displaced_at(
+        &self,
+        member: usize,
+        id: &MessageId,
+        entries: &[Entry],
+        places: &Places,
+        size: usize,
+    ) -> Option<Duration> {
+        let goes_first =
+            |other: MessageId| self.was_stored_before(member, &other, id, places) && !self.may_spare(member, &other);
+        let (mut earlier, mut later) = (0, 0);
         for entry in entries {
-            if entry.id.is_some_and(|other| self.is_older(member, &other, id)) {
-                older += entry.bytes;
+            if entry.id.is_some_and(goes_first) {
+                earlier += entry.bytes;
             } else {
-                newer += entry.bytes;
+                later += entry.bytes;
             }
-            let is_full = older + newer > size;
-            if is_full && newer + older.min(size / SPARED) > size - size / HEADROOM {
+            let is_full = earlier + later > size;
+            if is_full && later + earlier.min(size / SPARED) > size - size / HEADROOM {
                 return Some(entry.since);
             }
         }
         None
     }
 
-    /// "If an author publishes offline while its clock is behind, the messages look older than they are, so a full log trims them first."
-    fn is_older(&self, member: usize, one: &MessageId, other: &MessageId) -> bool {
-        if (one.author, one.session) == (other.author, other.session) {
+    fn was_stored_before(&self, member: usize, one: &MessageId, other: &MessageId, places: &Places) -> bool {
+        if let Some((first, second)) = places.get(one).zip(places.get(other)) {
+            return first < second;
+        }
+        let is_own_session = self.is_own(member, one) && (one.author, one.session) == (other.author, other.session);
+        if is_own_session {
             return one.number < other.number;
         }
-        self.are_clocks_right() && self.latest_date(member, one) + SIMULTANEOUS < self.trace.published[other].began
+        self.stored[member].get(one).is_some_and(|at| *at < self.trace.published[other].began)
     }
 
-    /// replication.md: "Latency and the merging of marks can make a message look younger". A partition that begins while a message is on
-    /// its way adds to that latency, for as long as a connection outlasts it.
-    fn latest_date(&self, member: usize, id: &MessageId) -> Duration {
-        let sent = self.trace.published[id].at;
-        let is_held_up =
-            |arrival: &Duration| *arrival < sent + IDLE_TIMEOUT && self.trace.was_cut(sent..sent + SIMULTANEOUS);
-        self.stored[member].get(id).copied().filter(is_held_up).unwrap_or(sent)
+    fn is_own(&self, member: usize, id: &MessageId) -> bool {
+        self.trace.published.get(id).is_some_and(|it| self.trace.processes[it.process].member == member)
+    }
+
+    /// "A default limit never deletes a message of this node that no other member has confirmed."
+    pub(super) fn may_spare(&self, member: usize, id: &MessageId) -> bool {
+        self.is_own(member, id) && self.scenario.members[member].log.is_some_and(|log| log.has_default_limits())
+    }
+
+    /// "When such messages fill the log, `broadcast` fails". Whether that may hold for a call of a member at this time.
+    pub(super) fn may_be_full_of_own(&self, member: usize, at: Duration) -> bool {
+        let log = self.scenario.members[member].log.filter(|log| log.has_default_limits());
+        let Some(size) = log.and_then(|log| log.size) else { return false };
+
+        let published = self.trace.published.iter().filter(|(id, it)| self.is_own(member, id) && it.began <= at);
+        let is_own_key = |key| self.processes_of(member).any(|it| self.trace.processes[it].id == Some(key));
+        let attempts = self.trace.attempts.iter().filter(|it| is_own_key(it.author) && it.began <= at);
+        let sizes = published.map(|(_, it)| it.size).chain(attempts.map(|it| it.size));
+        sizes.map(|size| size + OVERHEAD).sum::<usize>() + self.unsigned_bytes(member) > size
     }
 }

@@ -7,7 +7,7 @@ use dtt_core::MessageId;
 use crate::{
     disks::Audit,
     scenario::{Conduct, Feature, Member, Scenario, Step},
-    trace::{Harm, Incident, Published, Trace},
+    trace::{Harm, Incident, Process, Published, Trace},
     values::Stamp,
 };
 
@@ -43,6 +43,25 @@ impl<'a> Facts<'a> {
 
     pub(super) fn options(&self, process: usize) -> &'a Member {
         &self.scenario.members[self.machine(process)]
+    }
+
+    pub(super) fn processes_of(&self, machine: usize) -> impl Iterator<Item = &'a Process> {
+        self.trace.processes.iter().filter(move |process| process.member == machine)
+    }
+
+    /// When the run has ended.
+    pub(super) fn end(&self) -> Duration {
+        self.trace.samples.last().map_or(Duration::ZERO, |sample| sample.at)
+    }
+
+    /// Whether nothing has happened to the files of a machine's log. Only then does a missing message show that the log has deleted it.
+    pub(super) fn is_unharmed(&self, machine: usize) -> bool {
+        self.trace.harms(machine).next().is_none()
+    }
+
+    /// Whether a message was published on this machine.
+    pub(super) fn is_own(&self, machine: usize, id: &MessageId) -> bool {
+        self.trace.published.get(id).is_some_and(|message| self.machine(message.process) == machine)
     }
 
     /// The machine that first had a process's key. Tickets and `delivery.keepers` name that one.

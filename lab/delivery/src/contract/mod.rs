@@ -1,10 +1,12 @@
-//! Holds a run against rules 1 to 6 and rule 8 of `docs/reference/contract.md`. All quotations are from that page.
+//! Holds a run against the rules of `docs/reference/contract.md`. All quotations are from that page.
 //!
 //! The checker of the guarantees follows the manual, so a fault that the manual describes as design passes there. This checker shares
 //! neither its model nor its exemptions. It judges by what the disks and the subscribers have, and accepts only the contract's own exceptions.
 
 mod closing;
+mod defaults;
 mod facts;
+mod keeping;
 mod reading;
 mod resuming;
 mod slowness;
@@ -25,7 +27,12 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
 
     let mut violations = Vec::new();
     for call in trace.operations.iter().filter(|call| facts.is_member(call.process)) {
-        let found = [storing::unflushed(facts, call), waiting::delayed(facts, call), reading::ignorant(facts, call)];
+        let found = [
+            storing::unflushed(facts, call),
+            keeping::trimmed_early(facts, call),
+            waiting::delayed(facts, call),
+            reading::ignorant(facts, call),
+        ];
         violations.extend(found.into_iter().flatten().map(|it| format!("{it}: {call:?}")));
     }
     for sync in trace.syncs.iter().filter(|sync| facts.is_member(sync.process)) {
@@ -39,6 +46,10 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
         violations.extend(closing::unacknowledged(facts, process));
     }
     violations.extend((0..scenario.members.len()).filter_map(|machine| resuming::skipped(facts, machine)));
+    for machine in 0..scenario.members.len() {
+        violations.extend(keeping::deleted_within_saved_limits(facts, machine));
+        violations.extend(defaults::deleted_only_copy(facts, machine));
+    }
     violations.extend(trace.calls.iter().filter_map(|call| slowness::failed_request(facts, call)));
     violations
 }

@@ -2,6 +2,7 @@
 
 use std::{
     cell::Cell,
+    collections::BTreeMap,
     io,
     net::IpAddr,
     path::{Path, PathBuf},
@@ -54,12 +55,30 @@ pub(crate) struct Process {
     wakers: Mutex<Vec<Waker>>,
     /// The rules of managed topics that it breaks.
     pub(crate) ignored: Mutex<&'static [&'static str]>,
+    /// The engine's limits that differ for this process alone.
+    limits: Mutex<BTreeMap<&'static str, usize>>,
 }
 
 impl Process {
     pub(crate) fn new(machine: usize, network: Arc<Network>, disk: Arc<Mutex<Disk>>, clock: Arc<Clock>) -> Arc<Self> {
         let (id, socket) = (network.next_id(), Socket::new(machine, network.clone()));
-        Arc::new(Self { id, network, socket, disk, clock, wakers: Mutex::default(), ignored: Mutex::default() })
+        Arc::new(Self {
+            id,
+            network,
+            socket,
+            disk,
+            clock,
+            wakers: Mutex::default(),
+            ignored: Mutex::default(),
+            limits: Mutex::default(),
+        })
+    }
+
+    /// Replaces the defaults of `log.size` and `log.keep` for the logs that it opens from now on.
+    pub(crate) fn set_default_log_limits(&self, size: Option<usize>, keep: Option<Duration>) {
+        let limits = &mut *lock(&self.limits);
+        limits.extend(size.map(|size| ("default_log_size", size)));
+        limits.extend(keep.map(|keep| ("default_log_keep", keep.as_secs() as usize)));
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -274,7 +293,8 @@ impl Host for Process {
     }
 
     fn limit(&self, name: &'static str, default: usize) -> usize {
-        lock(&self.network.state).limits.get(name).copied().unwrap_or(default)
+        let own = lock(&self.limits).get(name).copied();
+        own.or_else(|| lock(&self.network.state).limits.get(name).copied()).unwrap_or(default)
     }
 
     fn reached(&self, path: &'static str) {

@@ -5,7 +5,7 @@ use std::{ops::Range, time::Duration};
 use dtt_core::simulation::LIMITS;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{Feature, Log, Member, Scenario, Step};
+use super::{Feature, LimitSource, Log, Member, Scenario, Step};
 use crate::machine::Nat;
 
 /// Times are milliseconds.
@@ -128,6 +128,21 @@ impl Draft {
         }
     }
 
+    /// Takes no random number either.
+    pub(super) fn choose_limit_sources(&mut self) {
+        let has_small_defaults = self.has(Feature::SmallDefaults);
+        let saves_limits = self.has(Feature::SavedLimits);
+        for (who, member) in self.scenario.members.iter_mut().enumerate() {
+            let Some(log) = &mut member.log else { continue };
+            let may_lose_limits = self.steps.iter().any(|(_, step)| may_cost_saved_limits(step, who));
+            if has_small_defaults && !log.is_ample() {
+                log.source = LimitSource::Defaults;
+            } else if saves_limits && log.is_ample() && !may_lose_limits {
+                log.source = LimitSource::FirstRun;
+            }
+        }
+    }
+
     pub(super) fn finish(mut self) -> Scenario {
         self.steps.sort_by_key(|(at, _)| *at);
         let mut last = 0;
@@ -235,5 +250,21 @@ impl Draft {
             let behind = self.times(1..self.count).collect();
             self.scenario.slow_link = Some((behind, self.pick(&[32_000, 125_000])));
         }
+    }
+}
+
+/// Whether a step may keep a member's log from saving its limits, or may take them away.
+fn may_cost_saved_limits(step: &Step, member: usize) -> bool {
+    match step {
+        Step::FullDisk(who, _)
+        | Step::FlipBit(who)
+        | Step::Restore(who)
+        | Step::Harm(who, ..)
+        | Step::DamagePage(who)
+        | Step::DamageIndex(who)
+        | Step::DamageList(who)
+        | Step::ReplaceDisk(who)
+        | Step::MoveLog(who, _) => *who == member,
+        _ => false,
     }
 }

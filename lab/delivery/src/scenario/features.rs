@@ -28,6 +28,10 @@ pub(crate) enum Feature {
     // Options of some members.
     SmallLog,
     ShortKeep,
+    /// The small limits of logs are the engine's defaults, and no options. It brings `SmallLog` with it, unless there is `ShortKeep`.
+    SmallDefaults,
+    /// Only the first process on a log gives limits. They are far above the defaults of the later processes.
+    SavedLimits,
     SlowReader,
     SmallQueue,
     /// A member has `log.reader`, and commits what it reads.
@@ -64,6 +68,8 @@ pub(crate) enum Feature {
     Absence,
     /// An author with a log publishes while it is cut off.
     Outbox,
+    /// Such an author returns to a keeper that newer messages have filled.
+    Backlog,
     /// More logs come and go than the directory of keepers has entries.
     PassingLogs,
     Newcomers,
@@ -152,7 +158,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 86] = [
+const PERCENTAGES: [(Feature, u32); 89] = [
     (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
@@ -239,6 +245,9 @@ const PERCENTAGES: [(Feature, u32); 86] = [
     (PassingReaders, 25),
     (LongHistory, 10),
     (Commits, 12),
+    (SmallDefaults, 12),
+    (SavedLimits, 10),
+    (Backlog, 8),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -287,6 +296,9 @@ impl Feature {
         if drawn.contains(&Hours) && !drawn.contains(&NoLogs) && forgetting.iter().any(|it| drawn.contains(it)) {
             drawn.extend(forgetting);
         }
+        if drawn.contains(&SmallDefaults) && !drawn.contains(&ShortKeep) {
+            drawn.insert(SmallLog);
+        }
         if drawn.contains(&SmallTable) || drawn.contains(&Sensors) || drawn.contains(&Fleets) {
             drawn.insert(Values);
         }
@@ -301,12 +313,12 @@ impl Feature {
         match self {
             NoLogs => other.needs_log() || other == NamedKeepers,
             Fleets => {
-                let changes_keepers = matches!(other, NoLogs | OnlyLogs | Replacement | PassingLogs);
+                let changes_keepers = matches!(other, NoLogs | OnlyLogs | Replacement | PassingLogs | Backlog);
                 let takes_minutes = matches!(other, Crowd | Sensors | Flood | Hours | ManyTopics | FaultyMember);
                 changes_keepers || takes_minutes
             }
             Teams | Albums => {
-                let has_other_members = matches!(other, NoLogs | Fleets) || other.concerns_fleets();
+                let has_other_members = matches!(other, NoLogs | Fleets | Backlog) || other.concerns_fleets();
                 let takes_minutes =
                     matches!(other, Crowd | Sensors | Flood | Hours | ManyTopics | FaultyMember | PassingLogs);
                 has_other_members || takes_minutes || (self, other) == (Albums, SlowLink)
@@ -331,7 +343,8 @@ impl Feature {
         let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue | Commits);
         let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal | Together);
         let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore | LostKeepers);
-        is_option || is_use || is_fault || self.concerns_single_files() || self.concerns_access()
+        let concerns_limits = matches!(self, SmallDefaults | SavedLimits | Backlog);
+        is_option || is_use || is_fault || concerns_limits || self.concerns_single_files() || self.concerns_access()
     }
 
     pub(super) fn concerns_fleets(self) -> bool {

@@ -90,6 +90,7 @@ impl Scenario {
         // Values come last, so that they change no other step or option of a scenario.
         values::add(&mut draft);
         draft.appoint_committing_readers();
+        draft.choose_limit_sources();
         draft.finish()
     }
 
@@ -208,13 +209,27 @@ impl Default for Member {
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Log {
+    /// The limits in force, if the workload may reach them.
     pub(crate) size: Option<usize>,
     pub(crate) keep: Option<Duration>,
+    pub(crate) source: LimitSource,
     pub(crate) slow_reader: bool,
     /// Whether `event_capacity` is 2. A live subscriber could not keep up with that, so the member reads only with its cursor.
     pub(crate) small_queue: bool,
     /// Whether it has `log.reader`. Its ordinary subscriber then reads the log and commits, so it has no live one.
     pub(crate) commits: bool,
+}
+
+/// Where a log's limits come from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum LimitSource {
+    /// Each process gives them as options.
+    #[default]
+    Options,
+    /// No process gives a limit, and the machine's engine has these limits as its defaults.
+    Defaults,
+    /// The first process that opens the log gives ample limits. The later ones give none, and their defaults are small.
+    FirstRun,
 }
 
 impl Member {
@@ -246,6 +261,11 @@ impl Log {
     /// Whether the workload reaches none of its limits.
     pub(crate) fn is_ample(&self) -> bool {
         self.size.is_none() && self.keep.is_none()
+    }
+
+    /// Whether no process gives a limit that the workload reaches.
+    pub(crate) fn has_default_limits(&self) -> bool {
+        self.source == LimitSource::Defaults || self.is_ample()
     }
 }
 

@@ -7,7 +7,7 @@ use dtt_core::{
     options::{Options, show_time},
 };
 
-use super::{Member, SMALL_CACHE};
+use super::{LimitSource, Member, SMALL_CACHE};
 
 /// More messages than any workload has.
 const WHOLE_HISTORY: usize = 10_000;
@@ -44,10 +44,11 @@ impl Member {
         if let Some(log) = self.log {
             set("log.path", &log_path.display());
             set("log.outbox", &self.is_outbox);
-            if let Some(size) = log.size {
+            let gives_limits = log.source == LimitSource::Options;
+            if let Some(size) = log.size.filter(|_| gives_limits) {
                 set("log.size", &size);
             }
-            if let Some(keep) = log.keep {
+            if let Some(keep) = log.keep.filter(|_| gives_limits) {
                 set("log.keep", &show_time(keep));
             }
             if log.commits {

@@ -10,7 +10,7 @@ const MINUTE: u64 = 60_000;
 
 type Workload = fn(&mut Draft);
 
-const WORKLOADS: [(Feature, Workload); 23] = [
+const WORKLOADS: [(Feature, Workload); 24] = [
     (Feature::LargePayloads, large_payloads),
     (Feature::Jobs, jobs),
     (Feature::Extension, extension),
@@ -34,6 +34,7 @@ const WORKLOADS: [(Feature, Workload); 23] = [
     (Feature::Visitor, visitor),
     (Feature::Fleets, fleets::workload),
     (Feature::Teams, teams::workload),
+    (Feature::Backlog, backlog),
 ];
 
 pub(super) fn add(draft: &mut Draft) {
@@ -129,6 +130,25 @@ fn outbox(draft: &mut Draft) {
     }
     draft.after(&[1000, 10_000], [Step::Partition(BTreeSet::new())]);
     draft.after(&[0, 15_000], [Step::Sync(who), Step::Sync(who)]);
+}
+
+/// The backlog takes half of the keeper's log, which is more than the reserve for quiet authors.
+fn backlog(draft: &mut Draft) {
+    let tablet = draft.anyone_with_log();
+    let keeper = draft.anyone_but(tablet);
+    let busy = draft.anyone_but(tablet);
+    draft.scenario.members[tablet].keeps_key = true;
+    draft.scenario.members[keeper].log.get_or_insert_default().size = Some(64_000);
+
+    draft.go_to_end();
+    draft.after(&[0], [tablet, keeper, busy].map(Step::Start));
+    draft.after(&[3000], [Step::Partition([tablet].into())]);
+    draft.after(&[1000, 20_000], [Step::Publish(tablet, vec![3000; 10])]);
+    draft.after(&[3000], [Step::Publish(busy, vec![3000; 25])]);
+    draft.after(&[5000], [Step::Partition(BTreeSet::new())]);
+    for _ in 0..4 {
+        draft.after(&[0, 10_000], [Step::Confirm(tablet, 1, Which::Any)]);
+    }
 }
 
 fn absence(draft: &mut Draft) {

@@ -1,6 +1,9 @@
 //! Starts and kills the members' processes, and tells their programs what to do.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use dtt_core::{EndpointAddr, Node, Ticket, Topic, generate_secret_key, simulation::run_on};
 use tokio::{sync::mpsc, task::JoinHandle};
@@ -10,10 +13,16 @@ use crate::{
     faulty::Faulty,
     machine::{Network, Process, Status, lock},
     program::{Command, Program},
-    scenario::{Conduct, Feature, WritePlan},
+    scenario::{Conduct, Feature, LimitSource, Log, WritePlan},
     service::Order,
     trace,
 };
+
+/// The defaults of a machine with [`LimitSource::FirstRun`], and what its first run gives.
+const SMALL_SIZE: usize = 20_000;
+const SHORT_KEEP: Duration = Duration::from_secs(10);
+const AMPLE_SIZE: usize = 256 << 20;
+const AMPLE_KEEP: Duration = Duration::from_secs(90 * 24 * 3600);
 
 pub(super) struct Running {
     /// Its place in the trace.
@@ -89,7 +98,7 @@ impl World<'_> {
         let ticket = self.with_addresses(ticket);
         let named_keepers = &self.scenario.members[who].named_keepers;
         let named_keepers = named_keepers.iter().map(|keeper| self.machines[*keeper].key.public()).collect();
-        let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
+        let (mut member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let run = lock(&self.trace).processes.iter().filter(|process| process.member == who).count();
         let has_lasting_key = member.keeps_key || member.runs_with_key.contains(&run);
         let key = if has_lasting_key { machine.key.clone() } else { generate_secret_key() };
@@ -102,6 +111,10 @@ impl World<'_> {
             process.set_tamper(Arc::new(Faulty::new(&self.ticket, &key, self.network.clone())));
         }
         super::bugs::plant_in_process(self.scenario.bug, &member, &process);
+        if let Some(log) = &mut member.log {
+            let was_opened = processes.iter().any(|process| process.member == who && process.opened.is_some());
+            set_up_limits(&process, log, was_opened);
+        }
         processes.push(trace::Process {
             reads_live: subscribes
                 && member.steady_pace.is_none()
@@ -234,5 +247,19 @@ impl World<'_> {
 
     pub(super) fn are_all_idle(&self) -> bool {
         self.machines.iter().flat_map(|machine| &machine.running).all(|running| self.is_idle(running))
+    }
+}
+
+/// Gives the process its default limits, and leaves in `log` what its program gives.
+fn set_up_limits(process: &Process, log: &mut Log, was_opened: bool) {
+    match log.source {
+        LimitSource::Options => {}
+        LimitSource::Defaults => process.set_default_log_limits(log.size, log.keep),
+        LimitSource::FirstRun => {
+            process.set_default_log_limits(Some(SMALL_SIZE), Some(SHORT_KEEP));
+            if !was_opened {
+                *log = Log { size: Some(AMPLE_SIZE), keep: Some(AMPLE_KEEP), source: LimitSource::Options, ..*log };
+            }
+        }
     }
 }
