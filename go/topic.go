@@ -116,7 +116,7 @@ func (t *Topic) waitWithLimit(ctx context.Context, call func(t *C.dtt_topic_t, l
 //   - [ErrTimeout]: the message was not queued within [WithTimeoutsBroadcastTimeout] (5 s). The neighbors or the disk
 //     are too slow, or the node is suspended.
 //   - [ErrRefused]: the topic is managed, and this node may not write.
-//   - [ErrSystem]: the log cannot be written, as on a full disk. Nothing was sent.
+//   - [ErrSystem]: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
 //   - [ErrClosed]: the topic is closed.
 func (t *Topic) Broadcast(ctx context.Context, message []byte) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {

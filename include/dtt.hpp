@@ -1302,7 +1302,7 @@ public:
     // - DTT_TIMEOUT: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk
     //   are too slow, or the node is suspended.
     // - DTT_REFUSED: the topic is managed, and this node may not write.
-    // - DTT_SYSTEM: the log cannot be written, as on a full disk. Nothing was sent.
+    // - DTT_SYSTEM: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
     // - DTT_CLOSED: the topic is closed.
     void broadcast(bytes_view data) const {
         detail::call(dtt_topic_broadcast, handle_.get(), data.data(), data.size());

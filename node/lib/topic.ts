@@ -338,7 +338,7 @@ export class Topic implements AsyncIterable<Event> {
    * - `DTT_TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
    *   too slow, or the node is suspended.
    * - `DTT_REFUSED`: the topic is managed, and this node may not write.
-   * - `DTT_SYSTEM`: the log cannot be written, as on a full disk. Nothing was sent.
+   * - `DTT_SYSTEM`: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
    * - `DTT_CLOSED`: the topic is closed.
    */
   broadcast(content: Bytes, options?: Waiting): Promise<MessageId | undefined> {

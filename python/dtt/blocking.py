@@ -79,7 +79,7 @@ class Topic(BaseTopic):
         - TimeoutError: the message was not queued within ``timeouts.broadcast_timeout`` (5 s). The neighbors or the
           disk are too slow, or the node is suspended.
         - RefusedError: the topic is managed, and this node may not write.
-        - StorageError: the log cannot be written, as on a full disk. Nothing was sent.
+        - StorageError: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
         - ClosedError: the topic is closed.
 
         Example, in which the reader joins later:

@@ -1,4 +1,4 @@
-//! The limits that `dtt keep` has saved in a log.
+//! The limits that are saved in a log.
 
 use std::path::PathBuf;
 

@@ -153,6 +153,12 @@ impl Node {
         Ok(Call::begin(sync, |py, report| (report.outcome.name(), report.keeper_answered).into_py_any(py))?)
     }
 
+    /// Later joins save no limit in their logs. This is for the command.
+    fn save_no_log_limits(&self) -> Result<(), Fault> {
+        self.0.get()?.save_no_log_limits();
+        Ok(())
+    }
+
     /// Whether the node is suspended.
     fn is_suspended(&self) -> Result<bool, Fault> {
         Ok(self.0.get()?.is_suspended())

@@ -25,11 +25,13 @@ HIGH = "log.keep=365d\nlog.size=1GiB\n"
 
 def write_log(log: Path, limits: str = "", ticket: dtt.Ticket | None = None) -> None:
     """Without limits, the log is like one of 0.1.9."""
-    with blocking.Node(_offline.isolated()) as node, node.join(ticket or dtt.Ticket.create(), log=log) as topic:
-        for _ in range(20):
-            topic.broadcast(b"old")
-        if limits:
-            _saved_limits.write_log(topic, _saved_limits.InLog(_saved_limits.parse(limits)))
+    with blocking.Node(_offline.isolated()) as node:
+        _limits.save_none(node)
+        with node.join(ticket or dtt.Ticket.create(), log=log) as topic:
+            for _ in range(20):
+                topic.broadcast(b"old")
+            if limits:
+                _saved_limits.write_log(topic, _saved_limits.InLog(_saved_limits.parse(limits)))
 
 
 def in_force(folder: Path, given: str = "", other_commands_log: Path | None = None) -> str:
@@ -354,3 +356,48 @@ def test_the_operator_can_return_to_the_default(shell: Shell, tmp_path: Path) ->
     (tmp_path / "limits").write_text("log.keep=default")
     keeper = shell.start("keep", "--dir", tmp_path, shell.ticket_file)
     assert "deleted 10 messages under log.keep=90d" in line_with("deleted", keeper)
+
+
+def write_as_program(log: Path, ticket: dtt.Ticket, options: str) -> None:
+    config = _offline.without_internet(dtt.NodeConfig(bind_addresses=["127.0.0.1:0"]))
+    with blocking.Node(config) as node, node.join(ticket, log=log, options=options) as topic:
+        topic.broadcast(b"old")
+
+
+def saved_in(log: Path) -> dict[str, float] | None:
+    in_log = _saved_limits.read_log(log)
+    return None if in_log is None else in_log.limits
+
+
+def test_only_a_keeper_lowers_the_limit_that_a_program_has_saved(shell: Shell, tmp_path: Path) -> None:
+    log, year = tmp_path / "messages", _saved_limits.parse("log.keep=365d")
+    write_as_program(log, shell.ticket, "log.keep=365d")
+    write_as_program(log, shell.ticket, "log.keep=100d,log.size=1MiB")
+    assert saved_in(log) == year
+    assert not _limits.is_of_keeper(log)
+
+    assert "are log.keep=365d and" in keep_once(shell, tmp_path, "")
+    assert saved_in(log) == year, "the stand-in for the unknown size is not saved"
+
+    keep_once(shell, tmp_path, "log.keep=30d,log.size=1MiB")
+    assert saved_in(log) == _saved_limits.parse("log.keep=30d,log.size=1MiB")
+
+    write_as_program(log, shell.ticket, "log.keep=60d")
+    assert in_force(tmp_path) == "60d 1MiB"
+
+
+@pytest.mark.parametrize("options", ["log.keep=1d", "log.keep=365d"])
+def test_a_backup_has_the_saved_limits_of_a_programs_log_and_no_others(
+    shell: Shell, tmp_path: Path, options: str
+) -> None:
+    log, copy = tmp_path / "log", tmp_path / "copy"
+    write_as_program(log, shell.ticket, options)
+    assert shell.run("log backup", "--log", log, "--to", copy)[0] == 0
+    assert saved_in(copy) == saved_in(log)
+
+
+def test_a_command_saves_no_stand_in_for_a_keepers_unknown_limits(shell: Shell, tmp_path: Path) -> None:
+    write_log(tmp_path / "messages", ticket=shell.ticket)
+    (tmp_path / "invitations").mkdir()
+    assert shell.run("pub", "--log", tmp_path / "messages", "-m", "new", "--wait", "0")[0] == 0
+    assert saved_in(tmp_path / "messages") is None

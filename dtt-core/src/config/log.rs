@@ -4,16 +4,18 @@ use std::{
 };
 
 use super::{
+    log_limits::LogLimits,
     settings::settings,
-    table::{Limits, number_before, parse_size, parse_time},
+    table::{Limits, number_before, parse_size},
 };
 use crate::base::{error::Result, home::expand_home, probe};
 
 /// A hundred years are forever.
-const MAX_KEEP: Duration = Duration::from_secs(36_500 * 24 * 3600);
+pub(super) const MAX_KEEP: Duration = Duration::from_secs(36_500 * 24 * 3600);
 const KEEP: Limits = Limits::Time(Duration::from_secs(1), MAX_KEEP);
 /// The number fits into 32 bits, so that it fits everywhere.
-const SIZE: Limits = Limits::Size(1, MAX_MEBIBYTES << 20);
+const SIZE: Limits = Limits::Size(1, MAX_SIZE);
+pub(super) const MAX_SIZE: u64 = MAX_MEBIBYTES << 20;
 const MAX_MEBIBYTES: u64 = 4095;
 const LOCK_WAIT: Limits = Limits::Time(Duration::ZERO, Duration::from_secs(24 * 3600));
 const READER: Limits = Limits::Count(1, 64);
@@ -92,6 +94,7 @@ settings! {
         is_keep_given: bool;
         is_size_given: bool;
         ignores_resume_point: bool;
+        saves_no_limits: bool;
     }
 }
 
@@ -108,6 +111,7 @@ impl PartialEq for LogConfig {
             is_keep_given: _,
             is_size_given: _,
             ignores_resume_point: _,
+            saves_no_limits: _,
         } = self;
         (keep, size, lock_wait, outbox, path, reader)
             == (&other.keep, &other.size, &other.lock_wait, &other.outbox, &other.path, &other.reader)
@@ -125,34 +129,33 @@ impl LogConfig {
         Self { ignores_resume_point, ..self }
     }
 
-    /// Lets the simulation replace the default limits, which none of its workloads would reach.
-    pub(crate) fn probe_defaults(&mut self) {
-        if !self.is_keep_given {
-            let seconds = probe::limit("default_log_keep", self.keep.as_secs() as usize);
-            self.keep = Duration::from_secs(seconds as u64);
-        }
-        if !self.is_size_given {
-            self.size = probe::limit("default_log_size", self.size);
-        }
+    pub(crate) fn given_limits(&self) -> LogLimits {
+        LogLimits { keep: self.is_keep_given.then_some(self.keep), size: self.is_size_given.then_some(self.size) }
     }
 
-    /// Raises each limit that the program has not given to the one that a keeper has saved, as a line `key=value`.
-    ///
-    /// A keeper omits a limit that it does not know, and runs with the highest possible one. So that limit stands in for a missing or
-    /// unreadable line.
-    pub(crate) fn raise_to_saved(&mut self, saved: &[u8]) {
-        let saved = String::from_utf8_lossy(saved);
-        let value_after = |prefix: &str| saved.lines().find_map(|line| line.strip_prefix(prefix));
+    /// Each limit that the program has not given becomes the default or the saved one, whichever is higher.
+    pub(crate) fn in_force(&self, saved: LogLimits) -> Self {
+        let given = self.given_limits();
+        let (default_keep, default_size) = Self::default_limits();
+        let keep = given.keep.unwrap_or(default_keep.max(saved.keep.unwrap_or_default()));
+        let size = given.size.unwrap_or(default_size.max(saved.size.unwrap_or_default()));
+        self.with_limits(keep, size)
+    }
 
-        if !self.is_keep_given {
-            let keep = value_after("log.keep=").and_then(parse_time).unwrap_or(MAX_KEEP);
-            self.keep = self.keep.max(keep.min(MAX_KEEP));
-        }
-        if !self.is_size_given {
-            let highest = MAX_MEBIBYTES << 20;
-            let size = value_after("log.size=").and_then(parse_size).unwrap_or(highest);
-            self.size = self.size.max(size.min(highest) as usize);
-        }
+    /// `log.keep` and `log.size`. The simulation may replace them, since none of its workloads would reach them.
+    pub(super) fn default_limits() -> (Duration, usize) {
+        let Self { keep, size, .. } = Self::default();
+        let keep_seconds = probe::limit("default_log_keep", keep.as_secs() as usize);
+        (Duration::from_secs(keep_seconds as u64), probe::limit("default_log_size", size))
+    }
+
+    /// Whether the log saves the given limits if they exceed the saved ones.
+    pub(crate) fn saves_limits(&self) -> bool {
+        !self.saves_no_limits
+    }
+
+    pub(crate) fn without_saving_limits(&self) -> Self {
+        Self { saves_no_limits: true, ..self.clone() }
     }
 
     /// The same log for a node with this folder, which is empty if the node has none. Only a relative path lies in the folder.

@@ -5,6 +5,7 @@ mod delivery;
 mod dht;
 mod key_file;
 mod log;
+mod log_limits;
 mod merge;
 pub(crate) mod option_text;
 pub mod parse;
@@ -27,6 +28,8 @@ pub use dht::{DhtConfig, DhtConfigBuilder};
 pub use key_file::{key_warning, parse_key_file};
 pub use log::{LogConfig, LogConfigBuilder};
 pub(crate) use log::{ambiguous_argument, ambiguous_limit};
+#[cfg(feature = "net")]
+pub(crate) use log_limits::LogLimits;
 pub use merge::{
     BubbleMergeConfig, BubbleMergeConfigBuilder, BubbleMergeSettings, MergeConfig, MergeConfigBuilder,
     MessageOverlapMergeConfig, MessageOverlapMergeConfigBuilder, MessageOverlapMergeSettings,

@@ -125,6 +125,7 @@ impl Publisher {
         let payload = (content.len() > self.max_inline).then(|| payloads.load(&content));
         if let Some(log) = log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
             log.wait_for_capacity().await?;
+            log.ensure_room(content.len()).await?;
         }
         let has_room_for_proof =
             matches!(scope, Scope::Swarm) && content.len() + Envelope::MAX_PROOF <= self.max_inline;

@@ -162,7 +162,7 @@ pub unsafe extern "C" fn dtt_topic_wait_joined(
 /// - DTT_TIMEOUT: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk are
 ///   too slow, or the node is suspended.
 /// - DTT_REFUSED: the topic is managed, and this node may not write.
-/// - DTT_SYSTEM: the log cannot be written, as on a full disk. Nothing was sent.
+/// - DTT_SYSTEM: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
 /// - DTT_CLOSED: the topic is closed.
 /// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]

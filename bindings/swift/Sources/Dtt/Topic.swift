@@ -181,7 +181,7 @@ public final class Topic: Sendable {
     ///   - `tooLarge`: the content exceeds ``maxMessageSize``.
     ///   - `timeout`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk
     ///     are too slow, or the node is suspended.
-    ///   - `system`: the log cannot be written, as on a full disk. Nothing was sent.
+    ///   - `system`: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
     ///   - `closed`: the topic is closed.
     ///
     ///   Or ``RequestError``:

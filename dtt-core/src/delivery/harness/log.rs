@@ -169,23 +169,14 @@ impl State {
         self.changed.insert(id);
     }
 
-    /// Also stops wanting the missed messages that are older than the trimmed one.
+    /// Trims the message that was stored first, and stops wanting the missed messages before it.
     fn trim_oldest(&mut self) {
-        let time_of = |(id, number, _): &(SessionId, u64, Bytes)| {
-            (self.held.session(id).and_then(|session| session.annex.timeline.time_of(*number)), *number)
-        };
-        let oldest = (0..self.messages.len()).min_by_key(|place| time_of(&self.messages[*place]));
-        let Some((id, number, _)) = oldest.and_then(|place| self.messages.remove(place)) else { return };
+        let Some((id, number, _)) = self.messages.pop_front() else { return };
         let session = self.held.sessions.entry(id).or_default();
-        let published = session.annex.timeline.time_of(number).unwrap_or(0);
         // No reader has a cursor, so positions do not matter.
         session.trim(number, number + 1, 0);
+        session.trim_missed(number);
         self.changed.insert(id);
-        for (id, session) in &mut self.held.sessions {
-            if session.trim_missed(published) {
-                self.changed.insert(*id);
-            }
-        }
     }
 
     fn forget_empty_sessions(&mut self, limit: usize) {

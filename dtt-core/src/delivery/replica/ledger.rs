@@ -77,6 +77,10 @@ impl Ledger {
 
         let acknowledged = have.confirmed.with(&have.trimmed).within(&published);
         record(index, id, is_keeper, &acknowledged);
+        if is_keeper && !have.declined.is_empty() {
+            let declined = have.declined.within(&published);
+            index.store.update_receipts(&id, |receipts| receipts.refused = receipts.refused.with(&declined));
+        }
 
         if let Some(watch) = watch {
             watch.acks.entry(id).or_default().update(now, have, &published);

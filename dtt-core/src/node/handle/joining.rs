@@ -1,6 +1,10 @@
 //! How a node joins topics.
 
-use std::{any::Any, path::Path, sync::Arc};
+use std::{
+    any::Any,
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+};
 
 use ed25519_dalek::SigningKey;
 use tracing::Instrument;
@@ -127,16 +131,26 @@ impl Node {
         self.join_ticket(invitation, options).await
     }
 
+    /// Not for programs: later joins save no limit in their logs. The command gives limits that only stand in for unknown ones, and
+    /// `dtt keep` saves its limits by its own rules.
+    #[doc(hidden)]
+    pub fn save_no_log_limits(&self) {
+        self.inner.saves_no_log_limits.store(true, Ordering::Relaxed);
+    }
+
     /// `config`: what [`Node::topic_config`] says of `options`.
     async fn join_keys(
         &self,
         keys: Arc<dyn Version>,
         name: Option<String>,
         ticket: Option<&Ticket>,
-        config: TopicConfig,
+        mut config: TopicConfig,
         options: JoinOptions,
     ) -> Result<Topic> {
         config.check_reader(keys.protocol())?;
+        if self.inner.saves_no_log_limits.load(Ordering::Relaxed) {
+            config = config.to_builder().log(config.log().without_saving_limits()).build();
+        }
         let deadline = Instant::now() + config.log().lock_wait();
         let topic = loop {
             match self.open(keys.clone(), name.clone(), config.clone(), &options).await {

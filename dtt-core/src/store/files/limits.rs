@@ -1,10 +1,10 @@
-//! The limits that `dtt keep` has saved in its log's file. They are lines of an option file. Every call blocks.
+//! The limits that `dtt keep` or a program has saved in a log's file. They are lines of an option file. Every call blocks.
 //!
 //! They apply to all topics of the file, and are needed before any topic is joined. So they are a plain row, and no sealed record.
 
 use std::{fs, io, ops::Range, path::Path};
 
-use redb::{StorageBackend, TableHandle};
+use redb::{ReadableTable, StorageBackend, TableHandle};
 
 use super::{
     error::Result,
@@ -26,7 +26,7 @@ impl Source for OpenFile {
     }
 }
 
-/// Not for programs: the limits that a keeper has saved in a log. `None` if the file has none in an intact page.
+/// Not for programs: the limits that are saved in a log. `None` if the file has none in an intact page.
 ///
 /// The file is neither locked nor changed. This process must not have the log open, since on some systems, closing a second handle ends
 /// the lock.
@@ -56,12 +56,17 @@ pub(crate) fn load(tables: &Tables) -> Result<Option<Vec<u8>>> {
     tables.get(METADATA, LIMITS)
 }
 
-/// Bypasses the redo log, which [`saved_log_limits`] does not read.
-pub(crate) fn save(tables: &Tables, text: &[u8]) -> Result<()> {
-    if load(tables)?.as_deref() == Some(text) {
+/// Replaces the saved text with what `change` makes of it, unless that is `None`. Bypasses the redo log, which [`saved_log_limits`] does
+/// not read.
+pub(crate) fn update(tables: &Tables, change: impl Fn(Option<&[u8]>) -> Option<Vec<u8>>) -> Result<()> {
+    if change(load(tables)?.as_deref()).is_none() {
         return Ok(());
     }
 
-    let row = RowChange::new(METADATA, LIMITS.to_vec(), Some(text.to_vec()));
-    tables.database.checkpoint(|writing| Change::Rows(vec![row]).apply(writing))
+    tables.database.checkpoint(|writing| {
+        // Another topic of the file may have saved its limits meanwhile.
+        let saved = writing.open_table(METADATA)?.get(LIMITS)?.map(|text| text.value().to_vec());
+        let row = change(saved.as_deref()).map(|text| RowChange::new(METADATA, LIMITS.to_vec(), Some(text)));
+        Change::Rows(Vec::from_iter(row)).apply(writing)
+    })
 }

@@ -1,7 +1,8 @@
 //! A topic's messages and values on disk, in the order of their delivery.
 //!
 //! `Log` has the index and the entries that wait for the disk. `Writer` commits them, `LogReader` reads them by cursor and by number,
-//! `trimming` enforces the limits, `Recovery` loads what the files have, and `repair` responds to a damaged file.
+//! `trimming` enforces the limits, `sparing` says what the default limits leave alone, `Recovery` loads what the files have, and `repair`
+//! responds to a damaged file.
 
 mod backup;
 mod checking;
@@ -12,7 +13,6 @@ mod journal;
 mod keepers;
 mod limits;
 mod migration;
-mod oldest_first;
 mod opening;
 mod partial;
 mod position;
@@ -24,6 +24,7 @@ mod replicated;
 mod resuming;
 mod retention;
 mod serving;
+mod sparing;
 #[cfg(test)]
 pub(super) mod tests;
 mod topic_log;

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     base::{clock::MessageClock, ids::SessionId, sync::Unpoisoned, task::Spawner},
-    config::LogConfig,
+    config::{LogConfig, LogLimits},
     store::{
         budget::Budget,
         files::{
@@ -50,11 +50,9 @@ enum LoadedIndex {
 /// Opens a log, whose writer does not run yet. Blocks.
 pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
     let file = File::open(path, &key)?;
-    let mut config = config.clone();
-    config.probe_defaults();
-    if let Some(saved) = file.with_rebuild(limits::load)? {
-        config.raise_to_saved(&saved);
-    }
+    let saved = file.with_rebuild(limits::load)?;
+    let given = config.given_limits();
+    let config = config.in_force(LogLimits::saved_as(saved.as_deref()));
 
     let log = Arc::new(Log {
         work: file.work(),
@@ -64,6 +62,8 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         key,
         keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
         size: config.size() as u64,
+        given,
+        has_unsaved_limits: (config.saves_limits() && given != LogLimits::default()).into(),
         is_outbox: config.outbox(),
         clock: MessageClock::start(),
         step: Default::default(),

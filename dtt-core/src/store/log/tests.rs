@@ -8,6 +8,7 @@ mod outages;
 #[cfg(unix)]
 mod ownership;
 mod pages;
+mod sparing;
 mod stale;
 mod topics;
 mod values;
@@ -472,56 +473,54 @@ fn size_of_messages(count: usize) -> usize {
 }
 
 #[tokio::test]
-async fn backfill_evicts_nothing_newer_of_any_session_or_author() {
+async fn a_full_log_keeps_an_old_backlog_and_trims_what_it_has_stored_before() {
     let new = session_id(1, 2);
     for old in [new, session_id(1, 1), session_id(2, 3)] {
-        let folder = Folder::new("backfill");
-        let log = folder.open(size_of_messages(40) + 500).await;
+        let folder = Folder::new("backlog");
+        let log = folder.open(size_of_messages(40)).await;
         add_all(&log, new, 100..140, 0);
-        let cursor = log.last();
-        add_all(&log, old, 0..100, HOUR);
+        add_all(&log, old, 0..20, HOUR);
         let log = reopened(&folder, log).await;
-        assert_eq!(log.index(|held| held.sessions[&new].numbers.clone()), Ranges::of(100, 140));
-        assert_eq!(entries(&log, cursor).await[0], Some(Entry::Gap { session_id: old, first: 0, end: 100 }));
 
-        // These tombstones come later, and have lower positions.
-        add_all(&log, new, 140..150, 0);
-        let log = reopened(&folder, log).await;
         let (read, missed) = read_and_missed(&log).await;
-        assert_eq!(read, (read[0]..150).collect::<Vec<_>>());
-        assert_eq!(BTreeSet::from_iter(missed), (0..read[0]).collect());
-        assert!(!entries(&log, 0).await.contains(&None));
+        assert_eq!(read, Vec::from_iter((122..140).chain(0..20)));
+        assert_eq!(missed, Vec::from_iter(100..122));
         log.close().await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn only_a_full_log_stops_wanting_what_is_older_than_all_it_has() {
+async fn only_a_full_log_stops_wanting_messages_and_only_those_before_a_trimmed_one_of_their_session() {
     for (capacity, wants) in [(40, false), (100, true)] {
-        let (folder, author) = (Folder::new("unwanted"), session_id(1, 1));
+        let (folder, author, interrupted) = (Folder::new("unwanted"), session_id(1, 2), session_id(1, 1));
         let log = folder.open(size_of_messages(capacity)).await;
+        add_all(&log, interrupted, 0..2, HOUR);
+        log.abandon(&interrupted, 2, 10);
+        crate::store::LogIndex::date_gap(&*log, &interrupted, 10, HOUR);
         log.abandon(&author, 0, 100);
         add_all(&log, author, 100..150, 0);
         log.abandon(&author, 150, 151);
         let log = reopened(&folder, log).await;
+
         let session = log.index(|held| held.sessions[&author].clone());
         assert!((0..100).all(|number| session.wants(number) == wants && session.seen().contains(number) != wants));
         assert!(session.wants(150));
+        assert!(log.index(|held| held.sessions[&interrupted].wants(2)), "the rest of an upload is still taken");
         log.close().await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_wrong_clock_deletes_nothing_that_fits_and_keeps_nothing_new_out() {
+async fn a_wrong_clock_does_not_change_what_a_full_log_trims() {
     for age in [100_000 * HOUR, -100_000 * HOUR] {
         let (folder, wrong, right) = (Folder::new("clock"), session_id(1, 1), session_id(2, 1));
         let log = folder.open(size_of_messages(40)).await;
-        add_all(&log, wrong, 0..40, age);
-        let log = reopened(&folder, log).await;
-        assert_eq!(log.index(|held| held.sessions[&wrong].numbers.count()), 40);
+        add_all(&log, wrong, 0..20, age);
         add_all(&log, right, 0..20, 0);
+        add_all(&log, wrong, 20..30, age);
         let log = reopened(&folder, log).await;
-        assert_eq!(log.index(|held| [wrong, right].map(|id| held.sessions[&id].numbers.count())), [18, 20]);
+        let held = log.index(|held| [wrong, right].map(|id| held.sessions[&id].numbers.clone()));
+        assert_eq!(held, [Ranges::of(12, 30), Ranges::of(0, 20)]);
         log.close().await.unwrap();
     }
 }

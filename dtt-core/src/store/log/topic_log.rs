@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     path::Path,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -19,6 +19,7 @@ use super::{
     journal::Journal,
     position::{NamedPosition, ResumePoint},
     retention::{Retention, Time},
+    sparing::Stall,
     value_index::ValueIndex,
 };
 use crate::{
@@ -31,6 +32,7 @@ use crate::{
         timeline::Millis,
         trailing,
     },
+    config::LogLimits,
     store::{
         budget::Budget,
         files::{
@@ -63,6 +65,10 @@ pub(crate) struct Log {
     pub(super) key: LogKey,
     pub(crate) keep_ms: u64,
     pub(crate) size: u64,
+    /// Those of the two limits that the program has given.
+    pub(super) given: LogLimits,
+    /// Whether the writer has yet to compare them with the limits that the file has saved.
+    pub(super) has_unsaved_limits: AtomicBool,
     /// The option `log.outbox`.
     pub(super) is_outbox: bool,
     /// The option `log.reader`.
@@ -214,6 +220,7 @@ pub(crate) struct State {
     pub(super) is_replaced: bool,
     /// Whether the log was opened with more than `log.size`, and its file has not been compacted since.
     pub(super) is_oversized: bool,
+    pub(super) stall: Option<Stall>,
 }
 
 impl State {

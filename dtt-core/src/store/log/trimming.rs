@@ -1,7 +1,7 @@
 //! Removes entries when a log is full, or when they are older than `log.keep`.
 //!
-//! Entries expire in the order of arrival. A full log drops messages in the order of publication, so backfill evicts nothing newer.
-//! Publish times decide only which messages go, never how many.
+//! Both limits take the entries in the order of their arrival. A keeper confirms a message when it stores that message, so an old backlog
+//! has to last as long as any other message. No time of publication enters.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,8 +9,9 @@ use std::{
 };
 
 use super::{
-    oldest_first::OldestFirst,
     reading::LogReader,
+    retention::EXPIRY_BUCKETS,
+    sparing::{OnlyCopies, Stall},
     topic_log::{Log, State},
 };
 use crate::{
@@ -34,6 +35,9 @@ use crate::{
 const HEADROOM: u64 = 20;
 /// The smallest authors are exempt from trimming by size, while together they use at most one part in this many.
 const QUIET_SHARE: u64 = 4;
+/// However much of a log is spared, the latest arrivals from other nodes keep one part in this many. Otherwise a keeper whose own messages
+/// fill its log would delete each message that it has just confirmed.
+const LATEST_SHARE: u64 = 4;
 /// Sessions without entries whose low-water marks are kept. Recent ones stay up to twice this number.
 pub(super) const MAX_EMPTY_SESSIONS: usize = if cfg!(test) { 64 } else { 1 << 16 };
 /// The most entries removed per commit.
@@ -51,52 +55,14 @@ struct Removal {
 #[derive(Default)]
 struct Selection {
     entries: BTreeMap<u64, (Removal, Vec<IndexKey>)>,
-    /// Bytes still to free. The last `headroom` of them are optional.
+    /// Bytes still to free.
     excess: u64,
-    headroom: u64,
-    /// The highest position of chosen backfill.
-    backfill: u64,
 }
 
 impl Selection {
     fn add(&mut self, removal: Removal, keys: Vec<IndexKey>) {
         self.excess = self.excess.saturating_sub(removal.size);
         self.entries.insert(removal.position, (removal, keys));
-    }
-
-    fn is_complete(&self) -> bool {
-        self.excess == 0 || self.entries.len() == MAX_REMOVED
-    }
-
-    /// Chooses the oldest messages, until the one at `until` is among them or they are enough.
-    fn add_oldest(
-        &mut self,
-        reader: &LogReader,
-        snapshot: &Snapshot,
-        oldest: &mut OldestFirst,
-        until: u64,
-    ) -> Result<(), StoreError> {
-        while !self.is_complete()
-            && !self.entries.contains_key(&until)
-            && let Some((position, message)) = oldest.next(reader, snapshot)?
-        {
-            if self.entries.contains_key(&position) {
-                continue;
-            }
-
-            // Backfill must not cost newer messages for the sake of headroom either.
-            if self.excess <= self.headroom && position < self.backfill {
-                self.excess = 0;
-                break;
-            }
-            if message.late || message.replayed {
-                self.backfill = self.backfill.max(position);
-            }
-
-            let entry = Entry::Message(message);
-            self.add(removal(position, &entry), reader.log.index_keys_of(&entry));
-        }
-        Ok(())
     }
 }
 
@@ -108,35 +74,60 @@ struct Scan<'a> {
     expired: u64,
     /// The authors that are exempt from trimming by size.
     quiet: BTreeSet<PeerId>,
-    oldest: OldestFirst,
+    only_copies: OnlyCopies,
+    /// Whether the pass has left one of those in place.
+    has_spared: bool,
+    /// The bytes of the entries on disk that the pass has not visited.
+    unvisited: u64,
     chosen: Selection,
     first_kept: Option<u64>,
     /// The highest position that was visited, or removed earlier.
     reached: u64,
 }
 
+/// What a pass does with an entry.
+enum Verdict {
+    Remove,
+    Keep,
+    /// The pass keeps the entry, and all later ones.
+    Stop,
+}
+
 impl<'a> Scan<'a> {
-    /// Returns `None` if nothing has expired and the log is within its size.
+    /// Returns `None` if no pass is due.
     fn plan(reader: &'a LogReader) -> Option<Self> {
         let log = &*reader.log;
         let on_disk = log.status.borrow().on_disk;
 
-        let state = log.lock();
-        let expired = state.progress.retention.expired(log.time(&state), log.keep_ms);
+        let state = &mut *log.lock();
+        let expired = state.progress.retention.expired(log.time(state), log.keep_ms).unwrap_or(0);
         let stored = state.metadata.bytes.saturating_sub(state.pending_bytes);
-        if expired.is_none() && stored <= log.size {
+        let headroom = log.size / HEADROOM;
+        let stall = state.stall_at(log.running_ms());
+        if expired <= stall.expired && stored <= log.size.max(stall.stored + headroom) {
             return None;
         }
 
-        let headroom = log.size / HEADROOM;
         let excess = if stored > log.size { stored - log.size + headroom } else { 0 };
-        let quiet = quiet_authors(&state, log.size / QUIET_SHARE);
-        let oldest = if excess > 0 { OldestFirst::new(log, &state, &quiet) } else { OldestFirst::default() };
-        drop(state);
+        let only_copies = OnlyCopies::of(&state.held);
+        let spares_from_all = (expired == 0 || log.spares_by_age()) && (excess == 0 || log.spares_by_size());
+        if spares_from_all && only_copies.are_all_of(&state.held) {
+            note_stall(log, state, expired, excess);
+            return None;
+        }
 
-        let chosen = Selection { excess, headroom, ..Selection::default() };
-        let reached = log.lock().last_removed();
-        Some(Self { reader, on_disk, expired: expired.unwrap_or(0), quiet, oldest, chosen, first_kept: None, reached })
+        Some(Self {
+            reader,
+            on_disk,
+            expired,
+            quiet: quiet_authors(state, log.size / QUIET_SHARE),
+            only_copies,
+            has_spared: false,
+            unvisited: stored,
+            chosen: Selection { excess, ..Selection::default() },
+            first_kept: None,
+            reached: state.last_removed(),
+        })
     }
 
     /// Visits entries until enough are chosen, and verifies that each of those can be found by its key.
@@ -161,11 +152,7 @@ impl<'a> Scan<'a> {
         }
         self.reached = self.reached.max(position);
 
-        if self.chosen.entries.contains_key(&position) {
-            return Ok(ControlFlow::Continue(()));
-        }
-        let is_expired = position <= self.expired;
-        let is_within_limits = !is_expired && self.chosen.excess == 0;
+        let is_within_limits = position > self.expired && self.chosen.excess == 0;
         if is_within_limits || self.chosen.entries.len() == MAX_REMOVED {
             self.first_kept.get_or_insert(position);
             return Ok(ControlFlow::Break(()));
@@ -173,30 +160,42 @@ impl<'a> Scan<'a> {
 
         let log = &self.reader.log;
         let entry = log.decrypt_entry(position, sealed);
-        let is_message = matches!(entry, Some(Entry::Message(_)));
+        let is_only_copy = matches!(&entry, Some(Entry::Message(message)) if self.only_copies.contains(message));
         let (removal, keys) = match entry {
             Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
             None => self.removal_of_damaged(snapshot, position, sealed)?,
         };
-        if !is_expired && removal.numbers.is_some_and(|(session_id, ..)| self.quiet.contains(&session_id.author)) {
-            self.first_kept.get_or_insert(position);
+
+        let verdict = self.judge(&removal, is_only_copy);
+        self.unvisited = self.unvisited.saturating_sub(removal.size);
+        if let Verdict::Remove = verdict {
+            self.chosen.add(removal, keys);
             return Ok(ControlFlow::Continue(()));
         }
 
-        // Gaps and damaged entries have no publish time. They go when this scan reaches them.
-        if !is_expired && is_message {
-            self.chosen.add_oldest(self.reader, snapshot, &mut self.oldest, position)?;
-            if self.chosen.entries.contains_key(&position) {
-                return Ok(ControlFlow::Continue(()));
-            }
-            if self.chosen.is_complete() {
-                self.first_kept.get_or_insert(position);
-                return Ok(ControlFlow::Break(()));
-            }
+        self.has_spared |= is_only_copy;
+        self.first_kept.get_or_insert(position);
+        Ok(if let Verdict::Stop = verdict { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    }
+
+    fn judge(&self, entry: &Removal, is_only_copy: bool) -> Verdict {
+        let log = &self.reader.log;
+        let is_spared_by_age = is_only_copy && log.spares_by_age();
+        if entry.position <= self.expired && !is_spared_by_age {
+            return Verdict::Remove;
         }
 
-        self.chosen.add(removal, keys);
-        Ok(ControlFlow::Continue(()))
+        let session_id = entry.numbers.map(|(session_id, ..)| session_id);
+        let is_spared_by_size = is_only_copy && log.spares_by_size();
+        let is_quiet = session_id.is_some_and(|id| self.quiet.contains(&id.author));
+        if self.chosen.excess == 0 || is_spared_by_size || is_quiet {
+            return Verdict::Keep;
+        }
+
+        // The size of a session's only copies is exact once its other messages are gone, so those get no share.
+        let is_beside_only_copies = session_id.is_some_and(|id| self.only_copies.has_session(&id));
+        let is_among_latest = self.has_spared && self.unvisited <= log.size / LATEST_SHARE;
+        if is_among_latest && !is_beside_only_copies { Verdict::Stop } else { Verdict::Remove }
     }
 
     /// An entry that this scan does not see would never be trimmed.
@@ -219,7 +218,7 @@ impl<'a> Scan<'a> {
 
     /// Takes the chosen entries out of the index. Returns whether there were any.
     fn remove_chosen(self) -> bool {
-        let Self { reader, on_disk, expired, quiet, oldest, mut chosen, first_kept, .. } = self;
+        let Self { reader, on_disk, expired, has_spared, mut chosen, first_kept, .. } = self;
         let log = &*reader.log;
         let state = &mut *log.lock();
 
@@ -233,26 +232,46 @@ impl<'a> Scan<'a> {
         count_trimmed_at_start(log, state, &chosen, expired);
         state.progress.retention.forget_before(state.first);
 
-        let Some(last) = chosen.entries.keys().next_back().copied() else { return false };
-        state.evict(|state| state.cached_after < last);
-        if chosen.entries.len() == MAX_REMOVED {
-            log.work.notify_one();
-        }
-        for (position, (removal, keys)) in chosen.entries {
-            remove(state, removal);
-            state.unwritten.removed.push((position, keys));
-        }
+        let has_removed = !chosen.entries.is_empty();
+        let is_unfinished = chosen.entries.len() == MAX_REMOVED;
+        remove_all(log, state, chosen.entries, expired);
 
-        for (id, session) in state.held.sessions.iter_mut().filter(|(id, _)| !quiet.contains(&id.author)) {
-            if let Some(time) = oldest.reached
-                && session.trim_missed(time)
-            {
-                state.unwritten.sessions.insert(*id);
-            }
+        state.stall = None;
+        if is_unfinished {
+            log.work.notify_one();
+        } else if has_spared {
+            note_stall(log, state, expired, chosen.excess);
         }
-        forget_empty_sessions(log, state);
-        true
+        has_removed
     }
+}
+
+/// A pass has ended with spared messages in its way, and has failed to free `excess` bytes.
+fn note_stall(log: &Log, state: &mut State, expired: u64, excess: u64) {
+    let stored = if excess > 0 { state.metadata.bytes.saturating_sub(state.pending_bytes) } else { 0 };
+    let pause_ms = (log.keep_ms / EXPIRY_BUCKETS).min(timers::MAX_IDLE.as_millis() as u64);
+    state.stall = Some(Stall { expired, stored, until_ms: log.running_ms() + pause_ms });
+}
+
+/// The entries up to the position `expired` were chosen for their age.
+fn remove_all(log: &Log, state: &mut State, entries: BTreeMap<u64, (Removal, Vec<IndexKey>)>, expired: u64) {
+    let Some(last) = entries.keys().next_back().copied() else { return };
+    state.evict(|state| state.cached_after < last);
+
+    let mut displaced = BTreeMap::<SessionId, u64>::new();
+    for (position, (removal, keys)) in entries {
+        if let Some((session_id, number, _, true)) = removal.numbers.filter(|_| position > expired) {
+            let highest = displaced.entry(session_id).or_default();
+            *highest = number.max(*highest);
+        }
+        remove(state, removal);
+        state.unwritten.removed.push((position, keys));
+    }
+
+    for (session_id, highest) in displaced {
+        state.held.sessions.entry(session_id).or_default().trim_missed(highest);
+    }
+    forget_empty_sessions(log, state);
 }
 
 /// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.

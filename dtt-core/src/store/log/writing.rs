@@ -175,6 +175,7 @@ impl Writer {
         if trimming::trim(&self.log.reader())? {
             self.commit()?;
         }
+        self.log.save_given_limits()?;
         self.shrink()
     }
 

@@ -5,11 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Ranges;
-use crate::base::{
-    ids::SessionId,
-    timeline::{Millis, Timeline},
-    trailing,
-};
+use crate::base::{ids::SessionId, timeline::Timeline, trailing};
 
 /// Tombstones of one session. Beyond that, the oldest are merged.
 const MAX_TOMBSTONES: usize = 32;
@@ -67,7 +63,7 @@ pub(crate) struct Annex {
     pub(crate) placeholders: Ranges,
 }
 
-/// What became of the messages of one of this node's sessions. Each field only grows.
+/// What became of the messages of one of this node's sessions. Each stored field only grows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Receipts {
     /// The messages that a keeper has had on its disk.
@@ -77,6 +73,9 @@ pub(crate) struct Receipts {
     /// `sync` has answered for the numbers before this one. `None` if the session was not published through this store.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(crate) answered: Option<u64>,
+    /// The messages that a keeper has declined, or that a removal has voided. Each process learns of them anew.
+    #[serde(skip)]
+    pub(crate) refused: Ranges,
 }
 
 /// The messages `first..end` were trimmed. The last one was at `position`.
@@ -175,24 +174,19 @@ impl Session {
         self.annex.merged_from = Some(0);
     }
 
-    /// Stops wanting missed messages that were published by `time` and precede all stored ones. Readers have a gap for them already.
-    /// Returns whether there were any.
-    pub(crate) fn trim_missed(&mut self, time: Millis) -> bool {
+    /// A full log has trimmed the message with this number. So it stops wanting the missed messages that precede both that message and
+    /// all stored ones: it would have trimmed them too, had they come in their turn. Readers have a gap for them already.
+    pub(crate) fn trim_missed(&mut self, trimmed: u64) {
         let stored = self.numbers.first().into_iter().chain(self.damaged.values().copied());
-        let end = stored.fold(self.annex.timeline.end_at(time), u64::min);
-        let old = self.missed.without(&Ranges::of(end, u64::MAX)).without(&self.trimmed);
-        if old.is_empty() {
-            return false;
-        }
-        self.trimmed = self.trimmed.with(&old);
-        true
+        let end = stored.fold(trimmed, u64::min);
+        self.trimmed = self.trimmed.with(&self.missed.within(&Ranges::of(0, end)));
     }
 
     /// Records that the entry for these numbers was removed.
     pub(crate) fn add_tombstone(&mut self, first: u64, end: u64, position: u64) {
         let is_contiguous = end - first == 1;
         let merged_from = self.merged_from();
-        // Backfill is trimmed before entries at lower positions.
+        // A spared message is trimmed after entries at higher positions.
         let at = self.tombstones.partition_point(|it| it.position <= position);
         match self.tombstones[..at].last_mut() {
             Some(last) if is_contiguous && last.is_contiguous && (last.end, last.position + 1) == (first, position) => {
@@ -248,9 +242,14 @@ impl Session {
     }
 
     pub(crate) fn unconfirmed_for_sync(&self) -> Ranges {
-        let Receipts { stored, delivered, answered } = &self.annex.receipts;
+        let Receipts { stored, delivered, answered, .. } = &self.annex.receipts;
         let Some(first) = *answered else { return Ranges::default() };
         Ranges::of(first, self.stored_end()).without(stored).without(delivered)
+    }
+
+    /// The stored messages of this node that no member has acknowledged, and that were neither declined, voided nor reported as lost.
+    pub(crate) fn only_copies(&self) -> Ranges {
+        self.unconfirmed_for_sync().within(&self.numbers).without(&self.annex.receipts.refused)
     }
 
     /// Whether it has a record of messages or gaps, and no entry.

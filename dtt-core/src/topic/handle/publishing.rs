@@ -32,7 +32,7 @@ impl Topic {
     /// - `Timeout`: the message was not queued within `timeouts.broadcast_timeout` (5 s). The neighbors or the disk are
     ///   too slow, or the node is suspended.
     /// - `Refused`: the topic is managed, and this node may not write.
-    /// - `System`: the log cannot be written, as on a full disk. Nothing was sent.
+    /// - `System`: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
     /// - `Closed`: the topic is closed.
     ///
     /// # Examples

@@ -7,7 +7,7 @@ use dtt_core::{EndpointId, ErrorKind, MessageId, SecretKey, SyncOutcome};
 use crate::{
     disks::{Audit, Contents, Has, Table},
     machine::Contact,
-    scenario::{Log, Member, Plan, Scenario},
+    scenario::{LimitSource, Log, Member, Plan, Scenario},
     trace::{
         Call, Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Sample, Seen, SyncResult, Trace,
     },
@@ -38,6 +38,10 @@ struct Run {
     trace: Trace,
     /// The machines whose disks have the reading and all values.
     holders: Vec<usize>,
+    /// When those disks lose the reading.
+    deleted_at: Duration,
+    /// Another message that those disks keep.
+    kept: Option<MessageId>,
 }
 
 impl Run {
@@ -69,7 +73,13 @@ impl Run {
             contacts: vec![Contact { machine: SENSOR, peer: KEEPER, open: started..Duration::MAX }],
             ..Trace::default()
         };
-        Self { scenario: Scenario { members, ..Scenario::default() }, trace, holders: holders.to_vec() }
+        Self {
+            scenario: Scenario { members, ..Scenario::default() },
+            trace,
+            holders: holders.to_vec(),
+            deleted_at: Duration::MAX,
+            kept: None,
+        }
     }
 
     /// The sensor's call begins at 40 s, and succeeds after so many seconds.
@@ -114,8 +124,9 @@ impl Run {
 }
 
 impl Audit for Run {
-    fn log(&self, member: usize, _: Duration) -> Contents {
-        Rc::new(BTreeSet::from_iter(self.holders.contains(&member).then(reading)))
+    fn log(&self, member: usize, at: Duration) -> Contents {
+        let messages = (at < self.deleted_at).then(reading).into_iter().chain(self.kept);
+        Rc::new(BTreeSet::from_iter(messages.filter(|_| self.holders.contains(&member))))
     }
 
     fn values(&self, member: usize, _: Duration) -> Table {
@@ -124,7 +135,7 @@ impl Audit for Run {
     }
 
     fn ever_had(&self, member: usize, id: &MessageId, time: Range<Duration>, _: Duration) -> bool {
-        self.log(member, time.end).contains(id)
+        self.log(member, time.start).contains(id)
     }
 
     fn backup(&self, _: usize, _: Duration) -> Contents {
@@ -142,6 +153,50 @@ fn a_confirmation_needs_as_many_disks_as_stores() {
     assert_eq!(confirming(&[KEEPER], 1).broken_rule(), None);
     assert_eq!(confirming(&[SENSOR], 1).broken_rule(), Some(1));
     assert_eq!(confirming(&[KEEPER, SENSOR], 2).broken_rule(), Some(1));
+}
+
+#[test]
+fn a_full_keeper_trims_a_confirmed_message_only_after_earlier_ones_beyond_its_reserve() {
+    let trimming = |size: usize, came_first: bool| {
+        let mut run = Run::new(&[KEEPER]).calling(OperationKind::Confirm(reading(), 1), 1);
+        run.scenario.members[KEEPER].log = Some(Log { size: Some(4000), ..Log::default() });
+        run.deleted_at = seconds(50);
+        let other = run.add_message(size);
+        run.kept = other.message().copied();
+
+        let confirmed =
+            Seen::Message { id: reading(), hash: blake3::hash(b""), late: false, from: key(SENSOR), is_fetched: true };
+        let events = if came_first { [other, confirmed] } else { [confirmed, other] };
+        run.trace.processes[KEEPER].cursor = events.map(|seen| (seconds(30), seen)).into();
+        run.broken_rule()
+    };
+    assert_eq!([trimming(1001, true), trimming(1000, true), trimming(1001, false)], [Some(1), None, None]);
+}
+
+#[test]
+fn a_run_without_limits_deletes_nothing_within_the_saved_ones() {
+    for (deleted_at, rule) in [(Duration::MAX, None), (seconds(30), Some(7))] {
+        let mut run = Run { deleted_at, ..Run::new(&[SENSOR]) };
+        run.scenario.members[SENSOR].log = Some(Log { source: LimitSource::FirstRun, ..Log::default() });
+        assert_eq!(run.broken_rule(), rule);
+    }
+}
+
+#[test]
+fn a_default_limit_deletes_an_own_message_only_after_an_answer_or_a_report() {
+    let deleting = |source, at| {
+        let mut run = Run { deleted_at: seconds(at), ..Run::new(&[SENSOR]) };
+        run.scenario.members[SENSOR].log = Some(Log { keep: Some(seconds(1)), source, ..Log::default() });
+        run
+    };
+    assert_eq!(deleting(LimitSource::Options, 50).broken_rule(), None);
+    assert_eq!(deleting(LimitSource::Defaults, 50).broken_rule(), Some(9));
+    assert_eq!(deleting(LimitSource::Defaults, 50).with_declining_keeper().broken_rule(), None);
+    assert_eq!(deleting(LimitSource::Defaults, 15).with_declining_keeper().broken_rule(), Some(9));
+
+    let mut reported = deleting(LimitSource::Defaults, 50).syncing(SyncOutcome::MessagesLost);
+    reported.scenario.members[SENSOR].is_outbox = false;
+    assert_eq!(reported.broken_rule(), None);
 }
 
 #[test]

@@ -21,6 +21,7 @@ mod full_disk;
 mod gaps;
 mod history_pacing;
 mod joint_calls;
+mod keeping;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;

@@ -89,11 +89,14 @@ async def _chat(options: argparse.Namespace) -> int:
     name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
     config = _configs.node(options, topic=name)
-    config = _limits.restore_for_log(options.log or config.topics.log.path, options, config)
+    given_log = options.log or config.topics.log.path
+    config = _limits.restore_for_log(given_log, options, config)
     node = _nodes.AsyncNode(config)
     async with contextlib.AsyncExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
         await stack.enter_async_context(node)
+        if _limits.is_of_keeper(given_log):
+            _limits.save_none(node)
         # The line as others see it.
         nick = printable(options.nick or node.id.short())
         # The nick in a line may be longer than that in the list of members.

@@ -8,7 +8,7 @@ import os
 from pathlib import Path
 
 import dtt
-from dtt.cli._shared import _files, _notices, _offline, _state
+from dtt.cli._shared import _files, _limits, _notices, _offline, _state
 
 #: The log's name in its folder.
 NAME = "messages"
@@ -88,6 +88,8 @@ def unmigrated(folder: Path) -> dict[Path, Path]:
 async def merge(source: Path, target: Path, ticket: dtt.Ticket) -> None:
     """Copies a topic's messages from log to log, in the way in which any member catches up."""
     async with dtt.Node(_offline.isolated()) as giver, dtt.Node(_offline.isolated()) as taker:
+        _limits.save_none(giver)
+        _limits.save_none(taker)
         giving = await giver.join(ticket, log=source)
         taking = await taker.join(giving.ticket(addresses=True), log=target)
         async for event in taking.events(STALLED, after=taking.cursor_before(0)):

@@ -75,6 +75,7 @@ def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[K
             if options.port is None:
                 raise
             raise dtt.BindError(f"--port {options.port}: {error}") from None
+        _limits.save_none(node)
         stack.enter_context(holder.serving())
         # `dtt status --dir` looks here, also if `log.path` is elsewhere.
         holder.claim(Subject.of_log(folder / _limits.LOG))

@@ -146,6 +146,7 @@ def _opened(
         tempfile.TemporaryDirectory(prefix="dtt-log-") as folder,
         blocking.Node(_offline.isolated()) as node,
     ):
+        _limits.save_none(node)
         copy = Path(os.path.realpath(folder), "log")
         unreadable_pages = _snapshot.take(path, copy) if path.is_file() else 0
         for old in earlier:

@@ -37,7 +37,7 @@ class Choice:
         self._has_saved_limits = in_log is not None
         self._in_log = in_log or InLog(Limits())
         self.known = dict(self._in_log.limits)
-        self.is_of_keeper = file is not None or self._has_saved_limits
+        self.is_of_keeper = file is not None or (in_log is not None and in_log.is_of_keeper)
         #: What is wrong with the file, for ``dtt status``.
         self.problems: list[str] = []
         #: What else the start has said about the limits, for ``dtt status``.
@@ -240,9 +240,19 @@ def restore_for_log(
     return apply(choice.finish(options), config) if choice.is_of_keeper else config
 
 
-def is_of_keeper(log: Path) -> bool:
+def is_of_keeper(log: str | os.PathLike[str] | None) -> bool:
     """This process must not have the log open."""
-    return _file_beside(log) is not None or _saved_limits.read_log(log) is not None
+    if not log:
+        return False
+
+    path = Path(os.path.expanduser(log))
+    in_log = _saved_limits.read_log(path)
+    return _file_beside(path) is not None or (in_log is not None and in_log.is_of_keeper)
+
+
+def save_none(node: dtt.Node | blocking.Node) -> None:
+    """Keeps a started node from saving its limits as a program's. They may only stand in for unknown ones."""
+    node._running().save_no_log_limits()
 
 
 def store_in_copy(log: Path, copy: blocking.Topic) -> None:

@@ -28,19 +28,24 @@ _SAVED = "# Edit the lines above. The keeper notices an edit by these checksums:
 _OVERRIDDEN = "# overridden: "
 _SUSPENDED = "# suspended: "
 
+#: The engine begins the saved limits with this line if no keeper has saved any before.
+_OF_PROGRAM = "# saved by a program"
+
 #: The whole file of a keeper of 0.1.9 that was never given a limit.
 _DEFAULTS_OF_RELEASE_9 = ["log.keep=90d", "log.size=256MiB"]
 
 
 @dataclass(frozen=True)
 class InLog:
-    """What a keeper saves in its log."""
+    """What a keeper saves in its log. A program only raises the limits."""
 
     limits: Limits
     overridden: dict[str, str] = field(default_factory=dict[str, str])
     """The spelling of each limit in the operator's file that is not in force. Only an edit may let it delete."""
     suspended: Limits = field(default_factory=Limits)
     """The defaults that were in force before a mistake in that file."""
+    is_of_keeper: bool = True
+    """False if only programs have saved limits."""
 
 
 @dataclass(frozen=True)
@@ -87,7 +92,8 @@ def read_log(log: Path) -> InLog | None:
         if log.is_file() and (content := _dtt.saved_log_limits(str(log))) is not None:
             text = content.decode()
             overridden = {key: spelling for spelling in _comments(text, _OVERRIDDEN) for key in parse(spelling)}
-            return InLog(parse(text), overridden, parse("\n".join(_comments(text, _SUSPENDED))))
+            suspended = parse("\n".join(_comments(text, _SUSPENDED)))
+            return InLog(parse(text), overridden, suspended, is_of_keeper=not text.startswith(_OF_PROGRAM))
     return None
 
 

@@ -95,6 +95,7 @@ class Target:
         self.is_managed = _configs.is_managed(self._access[0])
         self.log: str | os.PathLike[str] | None = getattr(options, "log", None) or self.config.topics.log.path or None
         self.config = _limits.restore_for_log(self.log, options, self.config)
+        self._is_log_of_keeper = _limits.is_of_keeper(self.log)
         if options.command != "sub" and topic is None:
             require_v2(options, self.config)
         self._subject = key_subject(options, self.config)
@@ -204,6 +205,8 @@ class Target:
                 yield Host(node, topic, log), share
 
     def _join(self, node: blocking.Node, options: dtt.JoinOptions) -> blocking.Topic:
+        if self._is_log_of_keeper:
+            _limits.save_none(node)
         options = {"options": _limits.given(self._options, self.config), **options, "access_dir": self.access_dir}
         # The ticket may be an invitation, which needs the owner.
         if (wait := getattr(self._options, "wait", None)) is None:

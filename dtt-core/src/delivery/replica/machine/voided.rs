@@ -22,6 +22,11 @@ impl Replica {
         if has_changed {
             self.index.changed.insert(id);
         }
+        if has_changed && self.index.store.has_published(&id) {
+            self.index.store.update_receipts(&id, |receipts| {
+                _ = if is_voided { receipts.refused.insert(number) } else { receipts.refused.remove(number) };
+            });
+        }
         // Logs behind weaker members have given the message up. An advertisement makes them visit.
         if has_changed && !is_voided && self.has_weaker_neighbor {
             self.advertise_by(self.now + ms(timers::FAR_WAIT));

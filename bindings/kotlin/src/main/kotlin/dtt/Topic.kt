@@ -75,7 +75,7 @@ public class Topic internal constructor(
      * - `TOO_LARGE`: the content exceeds [maxMessageSize].
      * - `TIMEOUT`: the message was not queued within `timeouts.broadcastTimeout` (5 s). The neighbors or the disk are
      *   too slow, or the node is suspended.
-     * - `SYSTEM`: the log cannot be written, as on a full disk. Nothing was sent.
+     * - `SYSTEM`: the log cannot be written, or unconfirmed messages fill it. Nothing was sent.
      * - `CLOSED`: the topic is closed.
      * @throws RequestException
      * - `REFUSED`: the topic is managed, and this node may not write.
