@@ -128,6 +128,9 @@ pin! {
         CommitSavesNothing => "was committed, and comes again",
         ReaderStartsAtEnd => "its reader never gets it";
 
+    a_log_keeps_a_confirmed_backlog_its_only_copies_and_what_its_saved_limits_keep: [20107, 20370, 20029],
+        "Backlog SmallDefaults SavedLimits";
+
     damage_excuses_only_what_was_written_before: [6164],
         "FlippedBit",
         DamagedLogSkipsFlush => "is confirmed, and 0 connected keepers";

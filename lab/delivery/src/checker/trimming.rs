@@ -19,6 +19,16 @@ const GAP: usize = 128;
 /// The place of each message among those that a member's subscriber with a cursor has got. That is the order in which the log stored them.
 type Places = BTreeMap<MessageId, usize>;
 
+/// What is known of the order in which a member's log has stored its messages.
+struct Order {
+    places: Places,
+    /// By when the log had stored each.
+    stored: Times,
+}
+
+/// A working disk has a message this long after the node has delivered it.
+const WRITING: Duration = Duration::from_secs(1);
+
 /// Something that may take room in a log from some time on.
 struct Entry {
     since: Duration,
@@ -31,13 +41,14 @@ impl Model<'_> {
     pub(super) fn trimming_times(&self, member: usize) -> Times {
         let Some(log) = self.scenario.members[member].log else { return Times::new() };
         let entries = self.entries(member);
-        let places = self.places(member);
+        let order = Order { places: self.places(member), stored: self.storing_times(member) };
+        let refilled = log.size.and_then(|size| self.refilled_at(member, &entries, size));
         let mut times = Times::new();
         for (id, published) in &self.trace.published {
             // `log.keep` "counts from when this node stored the message".
             let expired = log.keep.map(|keep| published.began + keep);
-            let displaced = log.size.and_then(|size| self.displaced_at(member, id, &entries, &places, size));
-            let earliest = expired.into_iter().chain(displaced).min();
+            let displaced = log.size.and_then(|size| self.displaced_at(member, id, &entries, &order, size));
+            let earliest = expired.into_iter().chain(displaced).chain(refilled).min();
             times.extend(earliest.map(|at| (*id, at)));
         }
         times
@@ -81,17 +92,45 @@ impl Model<'_> {
         places
     }
 
+    /// A log may trim a message before its reader gets it. A live subscriber still shows when the log took that message.
+    fn storing_times(&self, member: usize) -> Times {
+        let mut times = self.stored[member].clone();
+        if self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::FullDisk(who, _) if *who == member)) {
+            return times;
+        }
+
+        for process in self.processes_of(member) {
+            for (id, at) in &self.delivered[process] {
+                if !times.contains_key(id) && self.trace.was_sound(process, *at..*at + WRITING) {
+                    times.insert(*id, *at);
+                }
+            }
+        }
+        times
+    }
+
+    /// A log that has lost messages stores them again, in an order that no reader shows. Returns from when on it may be full of those.
+    fn refilled_at(&self, member: usize, entries: &[Entry], size: usize) -> Option<Duration> {
+        let loss = self.losses(member).next()?;
+        let mut bytes = 0;
+        let overflow = entries.iter().find(|entry| {
+            bytes += entry.bytes;
+            bytes > size
+        });
+        overflow.map(|entry| entry.since.max(loss.at))
+    }
+
     /// A full log "deletes its messages in the order in which it has stored them", so earlier ones count only up to the reserve.
     fn displaced_at(
         &self,
         member: usize,
         id: &MessageId,
         entries: &[Entry],
-        places: &Places,
+        order: &Order,
         size: usize,
     ) -> Option<Duration> {
         let goes_first =
-            |other: MessageId| self.was_stored_before(member, &other, id, places) && !self.may_spare(member, &other);
+            |other: MessageId| self.was_stored_before(member, &other, id, order) && !self.may_spare(member, &other);
         let (mut earlier, mut later) = (0, 0);
         for entry in entries {
             if entry.id.is_some_and(goes_first) {
@@ -107,15 +146,15 @@ impl Model<'_> {
         None
     }
 
-    fn was_stored_before(&self, member: usize, one: &MessageId, other: &MessageId, places: &Places) -> bool {
-        if let Some((first, second)) = places.get(one).zip(places.get(other)) {
+    fn was_stored_before(&self, member: usize, one: &MessageId, other: &MessageId, order: &Order) -> bool {
+        if let Some((first, second)) = order.places.get(one).zip(order.places.get(other)) {
             return first < second;
         }
         let is_own_session = self.is_own(member, one) && (one.author, one.session) == (other.author, other.session);
         if is_own_session {
             return one.number < other.number;
         }
-        self.stored[member].get(one).is_some_and(|at| *at < self.trace.published[other].began)
+        order.stored.get(one).is_some_and(|at| *at < self.trace.published[other].began)
     }
 
     fn is_own(&self, member: usize, id: &MessageId) -> bool {

@@ -61,7 +61,7 @@ fn was_ever_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duratio
     model.disks.ever_had(member, id, began..at, *likely)
 }
 
-/// Whether a log lacks a message for which it has room. replication.md: it declines those that are "older than everything in a full log".
+/// Whether a log lacks a message for which it has room. Only a log that may have trimmed a message may decline it as old history.
 fn should_have_stored(model: &Model<'_>, process: usize, id: &MessageId, at: Duration) -> bool {
     let member = model.trace.processes[process].member;
     model.fits(member, id) && !model.may_have_trimmed(member, id, at) && !has_stored(model, process, id, at)
