@@ -30,7 +30,7 @@ pub(crate) mod overload;
 pub(crate) mod platform;
 #[cfg(feature = "net")]
 pub(crate) mod ports;
-#[cfg(any(feature = "net", feature = "fuzzing"))]
+#[cfg_attr(not(feature = "net"), allow(dead_code))]
 pub(crate) mod probe;
 pub(crate) mod random;
 pub(crate) mod ranges;
