@@ -174,8 +174,12 @@ fn the_wait_goes_on_while_bytes_move() {
             let machine = Machine::new(&mut world);
             machine.set_rate(8_000);
             let job = machine.start().await.meet_with(&keeper, JoinOptions::default()).await;
-            job.publish(numbered(0..count, size)).await;
-            assert_within(millis(async { job.try_close(true).await.unwrap() }).await, 35_000..250_000);
+            // Small messages spend a part of their time in the backpressure of `broadcast`.
+            let sending = async {
+                job.publish(numbered(0..count, size)).await;
+                job.try_close(true).await.unwrap();
+            };
+            assert_within(millis(sending).await, 35_000..250_000);
             assert_eq!(kept.durable(&keeper.ticket()).await, Vec::from_iter(0..count));
         }
     });
