@@ -63,6 +63,11 @@ impl Owed {
 
     /// Whether the subscriber has yet to get a message that the log has.
     pub(super) fn lacks(&mut self, id: &SessionId, number: u64, message: &Stored) -> bool {
+        // After a quick restart under another key, a neighbor replays the last run's messages, so a live event does not make them owed.
+        if self.log.index(|held| held.session(id).is_some_and(|session| session.annex.receipts.answered.is_some())) {
+            return false;
+        }
+
         let progress = self.progress(id);
         if progress.delivered.contains(number) {
             return false;
