@@ -32,6 +32,7 @@ template <class F>
 std::string stderr_of(F function) {
     const temporary_folder folder;
     const int before = dup(STDERR_FILENO);
+    check(before >= 0, "standard error is saved");
     check(std::freopen(folder.file("stderr").c_str(), "w", stderr) != nullptr, "standard error is redirected");
     function();
     std::fflush(stderr);
