@@ -58,7 +58,7 @@ pub(super) fn counters(stats: &quic::ConnectionStats) -> Counters {
         stream: rx.stream + tx.stream,
         received_bytes: stats.udp_rx.bytes,
         sent_bytes: stats.udp_tx.bytes,
-        closes: u64::from(rx.connection_close),
+        closes: rx.connection_close,
     }
 }
 
