@@ -278,8 +278,8 @@ class BaseTopic:
             hers = await ada.join("home", secret="our secret")
             his = await bob.join("home", secret="our secret")
             await hers.joined()
-            await hers.set("lights/hall", "on", stores=0)  # waits until a member has it
-            await hers.set("doors/front", "open", stores=0)
+            await hers.set("lights/hall", "on")
+            await hers.set("doors/front", "open")
 
             async for value in his.watch("doors/+"):
                 print(value.key, value.content)  # prints: doors/front b'open'
@@ -546,7 +546,7 @@ class Topic(BaseTopic):
             await hers.joined()
 
             await hers.set("doors/front", "open")
-            await hers.set("doors/front", "closed", stores=0)  # waits until a member has it
+            await hers.set("doors/front", "closed")
 
             doors = await his.values("doors/+")
             print(doors["doors/front"].content)  # prints: b'closed'

@@ -131,7 +131,7 @@ class Topic(BaseTopic):
             hers.joined()
 
             hers.set("doors/front", "open")
-            hers.set("doors/front", "closed", stores=0)  # waits until a member has it
+            hers.set("doors/front", "closed")
 
             doors = his.values("doors/+")
             print(doors["doors/front"].content)  # prints: b'closed'
