@@ -343,12 +343,13 @@ pub(crate) fn idle_home_relay(time: Duration) {
     says(&mut alone, "address", &RELAY.to_string());
 
     let namespace = alone[0].peers()[0].host().namespace();
+    // A probe begins with a padded packet. The connection of the last probe stays open, and sends small keep-alives.
     let rules = format!(
         "add table inet idle
         add counter inet idle probes
         add counter inet idle searches
         add chain inet idle out {{ type filter hook output priority 0; }}
-        add rule inet idle out ip daddr {RELAY} meta l4proto udp counter name probes
+        add rule inet idle out ip daddr {RELAY} meta l4proto udp meta length > 1200 counter name probes
         add rule inet idle out ip daddr {RELAY} tcp flags & (syn | fin | rst) != 0 counter name probes
         add rule inet idle out udp dport 1900 counter name searches"
     );
