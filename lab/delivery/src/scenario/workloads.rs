@@ -81,7 +81,10 @@ fn jobs(draft: &mut Draft) {
         draft.at += draft.pick(&[3000, 6000, 25_000]);
         for job in jobs {
             let stores = draft.stores();
-            draft.after(&[0, 30], run_job(job, vec![20], stores));
+            // The obvious job confirms nothing, and relies on closing.
+            let is_obvious = stores == 0 && job == jobs[1];
+            let steps = run_job(job, vec![20], stores).into_iter();
+            draft.after(&[0, 30], steps.filter(|step| !(is_obvious && matches!(step, Step::Confirm(..)))));
         }
     }
     // The readers exit as soon as they have a message, like `dtt sub --count 1`.
