@@ -82,7 +82,7 @@ async def member(options: dict[str, Any]) -> None:
         try:
             await topic.request(dtt.NodeId(peer), b"ping", PATIENCE)
         except dtt.DttError as error:
-            return type(error).__name__
+            return "blames the version" if "version" in str(error) else type(error).__name__
         return "answered"
 
     async def come_and_go(node: dtt.Node, ticket: str, times: int) -> None:
@@ -494,8 +494,9 @@ def rejoining_member(one: str, other: str, _: str) -> None:
     worker.answers_anew({"open": ticket}, "opened")
     assert outcome() == "answered"
     outcomes = {it["meanwhile"] for it in caller.told if "meanwhile" in it}
-    # A topic that closes refuses or loses the requests that have reached it.
-    assert {"answered", "NotAMemberError"} <= outcomes <= {"answered", "NotAMemberError", "BusyError", "LostError"}, outcomes
+    # A topic that closes has no handler anymore, and refuses or loses the requests that have reached it.
+    expected = {"answered", "NotAMemberError"}
+    assert expected <= outcomes <= expected | {"BusyError", "LostError", "UnsupportedError"}, outcomes
     caller.ends()
     worker.ends()
 
