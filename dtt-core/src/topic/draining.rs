@@ -3,7 +3,7 @@
 //! 1. The open requests are answered.
 //! 2. Without a log, this node's memory has the only copy of what it has published. So the topic waits until a member has acknowledged the
 //!    newest message and write.
-//! 3. The neighbors fetch the last payloads, and get the last Haves.
+//! 3. The neighbors fetch the last payloads, and get the last Haves and acknowledgments.
 
 use std::{future::pending, sync::atomic::Ordering, time::Duration};
 
@@ -132,7 +132,12 @@ impl Features {
 
     async fn settled(&self) {
         let saved = OptionFuture::from(self.saved_keepers.as_ref().map(|keepers| keepers.save()));
-        join3(self.delivery.settled(), self.values.hand_over(), saved).await;
+        // The last acknowledgments end the watches through which the neighbors fetch this node's writes.
+        let values = async {
+            self.values.hand_over().await;
+            self.values.send_last_acks().await;
+        };
+        join3(self.delivery.settled(), values, saved).await;
     }
 }
 

@@ -1,16 +1,19 @@
 //! The serving side of a watch.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::{FutureExt, StreamExt, stream};
 use iroh::EndpointId;
 use tokio::sync::Notify;
 use tokio_util::sync::DropGuard;
 
-use super::{proto::Handle, service::Values};
+use super::{
+    proto::{Handle, Machine},
+    service::Values,
+};
 use crate::{
     base::{task, time::timeout},
-    delivery::timers::WATCH_LIFETIME,
+    delivery::timers::{FINAL_HAVE_WAIT, WATCH_LIFETIME},
     peers::{FollowUp, Handlers, ResponseBody},
     wire::v2::{
         replication::Frame,
@@ -31,9 +34,24 @@ impl Values {
         let read = token.clone().run_until_cancelled_owned(self.clone().read_requests(handle, requests).boxed());
         let values = self.clone();
         task::spawn(read.map(move |_| values.update(|machine| machine.remove_feed(handle))).boxed());
+        let registration = Registration { values: self.clone(), handle };
         let feed = Feed { wakeup: self.wakeup(handle), values: self, handle, _reading: token.drop_guard() };
         let batches = stream::unfold(feed, |feed| async move { Some((stream::iter(feed.next().await?), feed)) });
-        batches.flatten().map(|update| Some(update.to_bytes().into())).boxed()
+        let frames = batches.flatten().map(move |update| {
+            // The response is dropped when its last frame has arrived, and closing waits for that.
+            let _held = &registration;
+            Some(update.to_bytes().into())
+        });
+        frames.boxed()
+    }
+
+    /// Gives the writers among the peers their last acknowledgments, as delivery does with its last Haves.
+    pub(crate) async fn send_last_acks(&self) {
+        self.ending.send_modify(|feeds| *feeds = self.update(Machine::close));
+        let mut ending = self.ending.subscribe();
+        if timeout(FINAL_HAVE_WAIT, ending.wait_for(BTreeSet::is_empty)).await.is_err() {
+            tracing::debug!(target: "dtt::topic", "not every writer has taken the last acknowledgments");
+        }
     }
 
     /// Ends when the opener does, or when the watch has had its lifetime.
@@ -44,6 +62,18 @@ impl Values {
             }
         };
         let _ = timeout(WATCH_LIFETIME, read).await;
+    }
+}
+
+/// Closing waits for an ending watch until this is dropped.
+struct Registration {
+    values: Arc<Values>,
+    handle: Handle,
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.values.ending.send_if_modified(|feeds| feeds.remove(&self.handle));
     }
 }
 

@@ -1,7 +1,7 @@
 //! The values of one topic, which its handle, its driver and its control handlers share.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::pending,
     sync::{
         Arc, Mutex, MutexGuard, Weak,
@@ -12,7 +12,7 @@ use std::{
 
 use ed25519_dalek::SigningKey;
 use futures_util::future::join;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -49,6 +49,8 @@ pub(crate) struct Values {
     pub(super) changed: Notify,
     /// Canceled when the topic closes.
     pub(super) closed: CancellationToken,
+    /// The watches whose last acknowledgments have yet to arrive, while the topic closes.
+    pub(super) ending: watch::Sender<BTreeSet<Handle>>,
     pub(super) delivery: Arc<Delivery>,
     key: SigningKey,
     has_lasting_key: bool,
@@ -110,6 +112,7 @@ impl Values {
             state,
             changed: Notify::new(),
             closed: CancellationToken::new(),
+            ending: watch::Sender::default(),
             delivery,
             key,
             has_lasting_key,

@@ -18,6 +18,8 @@ const FRAME_BYTES: usize = 32 << 10;
 const MAX_PUSHED: usize = 4 << 10;
 /// The most acknowledgments that a peer may be waiting for, and keys that it may track, beyond one for each key.
 const MAX_AWAITED: usize = 1 << 17;
+/// A writer asks for each receipt at once, so only its latest writes can be ahead of its requests.
+const MAX_LATEST: usize = 64;
 
 /// How a winner is announced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +52,10 @@ pub(super) struct Feed {
     declined: BTreeSet<Write>,
     /// Those that the table has, each with the number of the change that has to reach the disk first.
     unacknowledged: VecDeque<(u64, Write)>,
+    /// The latest writes of a peer that wants receipts. Closing acknowledges them, whether or not the peer's request has arrived.
+    latest: VecDeque<Write>,
+    /// Whether the watch ends once everything is sent and acknowledged.
+    is_ending: bool,
 }
 
 impl Feed {
@@ -65,6 +71,8 @@ impl Feed {
             awaited: BTreeSet::new(),
             declined: BTreeSet::new(),
             unacknowledged: VecDeque::new(),
+            latest: VecDeque::new(),
+            is_ending: false,
         }
     }
 
@@ -121,6 +129,28 @@ impl Feed {
     pub(super) fn note_winner(&mut self, (key, rank): Write, serial: u64) {
         let covered = self.awaited.extract_if((key, Rank::LOWEST)..=(key, rank), |_| true);
         self.unacknowledged.extend(covered.map(|write| (serial, write)));
+    }
+
+    /// The table has taken a write of the peer itself.
+    pub(super) fn note_peers_write(&mut self, write: Write) {
+        if !self.watch.wants_receipts {
+            return;
+        }
+        if self.latest.len() == MAX_LATEST {
+            self.latest.pop_front();
+        }
+        self.latest.push_back(write);
+    }
+
+    /// This node closes. Returns whether the watch has last acknowledgments to send, after which the watch ends.
+    pub(super) fn close(&mut self, serial: u64) -> bool {
+        self.unacknowledged.extend(self.latest.drain(..).map(|write| (serial, write)));
+        self.is_ending = self.watch.wants_receipts && !self.unacknowledged.is_empty();
+        self.is_ending
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.is_ending && self.unacknowledged.is_empty()
     }
 
     /// The table has no room for a record, which would have covered the writes of its key up to its rank.

@@ -322,6 +322,9 @@ impl Machine {
                 continue;
             }
             self.notify(&record, arrival);
+            if let Some(feed) = self.feeds.get_mut(&record.author()) {
+                feed.note_peers_write(record.write());
+            }
             let form = self.form_of(from, arrival);
             self.store(&record);
             self.insert(record, form, Some(from.peer));

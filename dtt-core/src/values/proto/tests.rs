@@ -322,7 +322,7 @@ fn a_frame_out_of_turn_ends_the_watch() {
     }
     let (feed, watch) = (
         swarm.members[opener].id,
-        WatchValues { follows: true, wants_watch: false, filters: Vec::new(), serial: None, takes_passive_acks: false },
+        WatchValues { follows: true, wants_watch: false, filters: Vec::new(), serial: None, wants_receipts: false },
     );
     let unknown = |at: u32| ([at as u8; 16], Rank { version: at.into(), hash: [0; 16] });
     let flood = (0..129).map(|frame| Request::Confirm((0..1024).map(|at| unknown(frame * 1024 + at)).collect()));

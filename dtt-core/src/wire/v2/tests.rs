@@ -64,11 +64,10 @@ fn each_request_begins_with_its_number() {
     assert_request(access::Request::Command(remove), &[&[10, 3, 3], &AUTHOR, &[1, 1, 7]]);
 
     let filters = vec![Filter::parse("a/#").unwrap()];
-    let watch =
-        WatchValues { follows: true, wants_watch: false, filters, serial: Some(SERIAL), takes_passive_acks: true };
+    let watch = WatchValues { follows: true, wants_watch: false, filters, serial: Some(SERIAL), wants_receipts: true };
     let released = [&[12, 1, 0, 1, 3][..], b"a/#", &[1, 21, 22, 23, 24, 25]].concat();
     assert_request(watch.clone(), &[&released, &[1]]);
-    assert_eq!(WatchValues::decode(&released), Some(WatchValues { takes_passive_acks: false, ..watch }));
+    assert_eq!(WatchValues::decode(&released), Some(WatchValues { wants_receipts: false, ..watch }));
 }
 
 #[test]

@@ -180,9 +180,9 @@ pub struct WatchValues {
     /// If there are any, the opener follows only the keys that match one, and those that it tracks.
     pub(crate) filters: Vec<Filter>,
     pub(crate) serial: Option<Serial>,
-    /// Whether the opener tells the acknowledgments of a [`Role::Passive`] member from those that confirm a write.
+    /// Whether the opener's closing needs an acknowledgment of each write. That of a [`Role::Passive`] member counts for closing alone.
     #[serde(deserialize_with = "trailing::or_default")]
-    pub(crate) takes_passive_acks: bool,
+    pub(crate) wants_receipts: bool,
 }
 
 /// Request 13: the records of a removed writer that the responder has voided. Each frame of the response is an [`Update::Records`].
@@ -312,7 +312,7 @@ mod tests {
             wants_watch: false,
             filters: vec![Filter::parse("a/#").unwrap(); count],
             serial: None,
-            takes_passive_acks: false,
+            wants_receipts: false,
         };
         assert_eq!(WatchValues::from_bytes(&watch(16).to_bytes()), Some(watch(16)));
         assert_eq!(WatchValues::from_bytes(&watch(17).to_bytes()), None);

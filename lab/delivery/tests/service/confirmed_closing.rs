@@ -166,6 +166,42 @@ fn a_member_that_has_left_meanwhile_has_acknowledged_the_write_and_the_message()
 }
 
 #[test]
+fn a_reader_that_closes_as_soon_as_it_has_a_value_acknowledges_that_value() {
+    simulate(async |mut world| {
+        // After a lost packet, the request for the receipt arrives well after the value.
+        let (network, _) = world.next_machine();
+        network.set_loss(0.5);
+        for options in ["", JOB, "log.path=/log"].repeat(25) {
+            let reader = world.peer().await.join_with(&Ticket::random(), with_options(options)).await;
+            let watch = reader.call(|topic| async move { topic.watch("#").unwrap() }).await;
+            let sensor = world.peer().await.meet(&reader).await;
+            sleep(seconds(5.0)).await;
+
+            set(&sensor, "lamp").await;
+            watch.next().await.unwrap();
+            reader.exit().await;
+            assert_within(millis(async { sensor.try_close(true).await.unwrap() }).await, 0..1_000);
+        }
+    });
+}
+
+#[test]
+fn two_members_that_publish_and_close_at_the_same_moment_both_succeed() {
+    simulate(async |mut world| {
+        let one = world.peer().await.join(&Ticket::random()).await;
+        let other = world.peer().await.meet(&one).await;
+        sleep(seconds(5.0)).await;
+
+        let finish = async |member: &Member, key| {
+            set(member, key).await;
+            post(member, "bye").await;
+            member.try_close(true).await.unwrap();
+        };
+        tokio::join!(finish(&one, "lamp"), finish(&other, "door"));
+    });
+}
+
+#[test]
 fn the_wait_goes_on_while_bytes_move() {
     simulate(async |mut world| {
         for (count, size) in [(1, 800_000), (8, 100_000), (40, 10_000)] {

@@ -1,5 +1,7 @@
 //! The responder's side of a watch.
 
+use std::collections::BTreeSet;
+
 use super::{Handle, Machine};
 use crate::{
     base::ids::PeerId,
@@ -63,6 +65,10 @@ impl Machine {
     /// The next frames of a watch. Empty if all was sent, and `None` if the watch has ended.
     pub(crate) fn next_updates(&mut self, handle: Handle) -> Option<Vec<Update>> {
         let feed = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number)?;
+        if feed.has_ended() {
+            return None;
+        }
+
         let mut updates = Vec::new();
         if std::mem::take(&mut feed.is_status_due) {
             let digest = self.table.select(&feed.watch.filters).digest();
@@ -79,13 +85,25 @@ impl Machine {
         updates.extend(match self.role {
             Role::Keeper => feed.next_acks(self.durable),
             Role::Member => feed.next_acks(self.serial),
-            Role::Passive if feed.watch.takes_passive_acks && self.interest != Interest::OwnKeys => {
+            Role::Passive if feed.watch.wants_receipts && self.interest != Interest::OwnKeys => {
                 feed.next_acks(self.serial)
             }
             Role::Passive => None,
         });
         updates.extend(feed.next_declined());
         Some(updates)
+    }
+
+    /// This node closes, and a writer's own closing may depend on its acknowledgments. Returns the watches that end after sending those.
+    pub(crate) fn close(&mut self) -> BTreeSet<Handle> {
+        let mut ending = BTreeSet::new();
+        for (peer, feed) in self.feeds.iter_mut() {
+            if feed.close(self.serial) {
+                ending.insert(Handle { peer: *peer, number: feed.number });
+            }
+        }
+        self.is_changed = true;
+        ending
     }
 
     /// A keeper is passive while its disk fails.

@@ -96,7 +96,7 @@ impl Machine {
             wants_watch: has_writes_for_keepers,
             filters,
             serial: None,
-            takes_passive_acks: true,
+            wants_receipts: self.wants_receipts,
         };
         if self.opened_for.as_ref() == Some(&wanted) {
             return;

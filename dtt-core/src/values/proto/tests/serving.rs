@@ -105,7 +105,7 @@ fn a_keeper_acknowledges_only_what_a_flush_has_covered() {
                 wants_watch: false,
                 filters: Vec::new(),
                 serial: None,
-                takes_passive_acks: false,
+                wants_receipts: false,
             },
         )
     });

@@ -14,7 +14,7 @@ use crate::{
 };
 
 pub(super) const FOLLOWS: WatchValues =
-    WatchValues { follows: true, wants_watch: false, filters: Vec::new(), serial: None, takes_passive_acks: true };
+    WatchValues { follows: true, wants_watch: false, filters: Vec::new(), serial: None, wants_receipts: false };
 /// The source of records whose link does not matter.
 const NOBODY: Handle = Handle { peer: [0xFF; 32], number: 0 };
 

@@ -9,7 +9,7 @@ use crate::{
 };
 
 const ASKS: WatchValues =
-    WatchValues { follows: true, wants_watch: true, filters: Vec::new(), serial: None, takes_passive_acks: true };
+    WatchValues { follows: true, wants_watch: true, filters: Vec::new(), serial: None, wants_receipts: false };
 
 /// What each new Status says about room.
 fn fullness(solo: &mut Solo, feed: Handle) -> Vec<bool> {
@@ -73,13 +73,7 @@ fn a_job_follows_the_table_if_it_connects_a_follower_that_is_not_its_host() {
         solo.with(|it| {
             it.add_feed(
                 [1; 32],
-                WatchValues {
-                    follows,
-                    wants_watch: false,
-                    filters: Vec::new(),
-                    serial: None,
-                    takes_passive_acks: true,
-                },
+                WatchValues { follows, wants_watch: false, filters: Vec::new(), serial: None, wants_receipts: false },
             )
         });
         assert_eq!(solo.0.follows_all(), expected);
