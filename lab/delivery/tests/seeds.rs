@@ -131,6 +131,14 @@ pin! {
     a_log_keeps_a_confirmed_backlog_its_only_copies_and_what_its_saved_limits_keep: [20107, 20370, 20029],
         "Backlog SmallDefaults SavedLimits";
 
+    a_program_with_a_log_has_to_get_the_messages_of_its_downtime: [665],
+        "Absence",
+        FirstSubscriberStartsAtPresent => "contract 9: the program of member";
+
+    a_job_has_to_deliver_before_its_close_succeeds: [10],
+        "Jobs",
+        CloseSkipsWait => "closes, and no other member has";
+
     damage_excuses_only_what_was_written_before: [6164],
         "FlippedBit",
         DamagedLogSkipsFlush => "is confirmed, and 0 connected keepers";
