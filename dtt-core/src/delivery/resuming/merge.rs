@@ -81,7 +81,7 @@ impl Merge {
             wants_history: queue.has_history(),
             is_in_history: queue.has_history(),
             is_claimed: false,
-            owed: Owed::new(log.clone(), *own.as_bytes(), point.map(|point| point.since)),
+            owed: Owed::new(log.clone(), *own.as_bytes(), point.is_none()),
             waiting: Waiting::default(),
             loaded: VecDeque::new(),
             loaded_end: 0,

@@ -19,8 +19,8 @@ const SPARE_SESSIONS: usize = 8192;
 pub(super) struct Owed {
     log: Arc<Log>,
     own: PeerId,
-    /// The time from which on the subscriber is owed messages that are not live. `None` in the run of its first subscription.
-    since: Option<Millis>,
+    /// In the run of its first subscription, the subscriber is owed only live messages.
+    is_first_run: bool,
     sessions: HashMap<SessionId, Progress>,
     /// The number of sessions at which those are forgotten that the log has forgotten.
     forget_at: usize,
@@ -35,12 +35,12 @@ pub(super) struct Progress {
 }
 
 impl Owed {
-    pub(super) fn new(log: Arc<Log>, own: PeerId, since: Option<Millis>) -> Self {
-        Self { log, own, since, sessions: HashMap::new(), forget_at: SPARE_SESSIONS }
+    pub(super) fn new(log: Arc<Log>, own: PeerId, is_first_run: bool) -> Self {
+        Self { log, own, is_first_run, sessions: HashMap::new(), forget_at: SPARE_SESSIONS }
     }
 
     pub(super) fn is_first_run(&self) -> bool {
-        self.since.is_none()
+        self.is_first_run
     }
 
     pub(super) fn progress(&mut self, id: &SessionId) -> &mut Progress {
@@ -90,7 +90,9 @@ impl Owed {
 
     /// The default stands for "nothing is owed beyond the live events".
     fn ask_timeline<T: Default>(&self, id: &SessionId, ask: impl FnOnce(&Timeline, Millis) -> T) -> T {
-        let Some(since) = self.since.filter(|_| id.author != self.own) else { return T::default() };
+        // The log dates the point again when a member has accepted this node's clock.
+        let point = self.log.resume_point().filter(|_| !self.is_first_run && id.author != self.own);
+        let Some(since) = point.map(|point| point.since) else { return T::default() };
         self.log.index(|held| match held.session(id) {
             // An earlier run has published the session under another key.
             Some(session) if session.annex.receipts.answered.is_some() => T::default(),

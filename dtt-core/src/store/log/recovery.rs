@@ -9,7 +9,7 @@ use super::{
     cursors::Runs,
     journal::{self, Journal, Journaled},
     migration,
-    position::{NamedPosition, ResumePoint},
+    position::NamedPosition,
     topic_log::{Log, Progress, State, Status},
 };
 use crate::{
@@ -193,6 +193,10 @@ impl Recovery<'_> {
             }
         }
 
+        if !losses.is_empty() {
+            log.replace_lost_resume_point(&mut log.lock());
+        }
+
         *journal = opened;
         journal.last = log.last();
         journal.last_value = log.lock().values.serial;
@@ -346,10 +350,8 @@ impl Recovery<'_> {
         }
 
         if lacks_progress && bounds.is_some() && !is_format_1 {
-            // The resume point is lost with the record. Without one, a reader would begin anew, and skip its backlog in silence.
-            state.progress.resume_point = Some(ResumePoint { cursor: last, since: self.log.now(&state) });
             state.progress.lagged_at = Some(last);
-            state.unwritten.progress = true;
+            self.log.replace_lost_resume_point(&mut state);
         }
 
         let mut index = LoadedIndex::Intact;

@@ -11,6 +11,8 @@ use crate::base::{sync::Unpoisoned, timeline::Millis};
 
 /// A reader that works off a backlog causes no commit, and only a commit empties the journal. So it asks for one at this size.
 const MAX_JOURNAL_BYTES: u64 = 128 << 10;
+/// Members accept a clock that is so far ahead.
+const MAX_CLOCK_LEAD: Millis = 15 * 60 * 1000;
 
 impl Log {
     /// `None` if nobody has subscribed in an earlier run.
@@ -20,19 +22,29 @@ impl Log {
 
     /// The program has subscribed for the first time. It is owed the messages from `reach` before the log was opened.
     pub(crate) fn create_resume_point(&self, cursor: u64, reach: Millis) {
-        {
-            let state = &mut *self.lock();
-            let since = self.now(state) - self.running_ms() as Millis - reach;
-            // Another process may have subscribed during a suspension.
-            if state.progress.resume_point.is_none() {
-                state.progress.resume_point = Some(ResumePoint { cursor, since });
-                *self.first_reach.lock().unpoisoned() = Some(reach);
-            }
-            state.unwritten.progress = true;
-        }
+        // Another process may have subscribed during a suspension, and has then created the point.
+        self.begin_resume_point(&mut self.lock(), cursor, reach);
         self.journal_resume_point();
         // Losing a later point only repeats messages. Losing this one would skip some, so it is worth a flush.
         self.work.notify_one();
+    }
+
+    /// A lost file may have had the only record of the first subscription. A reader would then begin anew, and skip its backlog in silence.
+    /// With a point at the loss, that reader gets `Lagged`.
+    pub(super) fn replace_lost_resume_point(&self, state: &mut State) {
+        if let Some(cursor) = state.progress.lagged_at {
+            self.begin_resume_point(state, cursor, 0);
+        }
+    }
+
+    /// Keeps a point that the log has already.
+    fn begin_resume_point(&self, state: &mut State, cursor: u64, reach: Millis) {
+        if state.progress.resume_point.is_none() {
+            let since = self.now(state) - self.running_ms() as Millis - reach;
+            state.progress.resume_point = Some(ResumePoint { cursor, since });
+            *self.first_reach.lock().unpoisoned() = Some(reach);
+        }
+        state.unwritten.progress = true;
     }
 
     /// Moves the point in memory. The next commit saves it. Returns whether the point has moved.
@@ -65,8 +77,9 @@ impl Log {
         let Some(point) = &mut state.progress.resume_point else { return };
         point.since = match *self.first_reach.lock().unpoisoned() {
             Some(reach) => opened_at - reach,
-            // The first subscription was before this run, whatever the clock said then.
-            None => point.since.min(opened_at),
+            // The first subscription was before this run, so the clock was ahead then.
+            None if point.since > opened_at => opened_at - MAX_CLOCK_LEAD,
+            None => point.since,
         };
         state.unwritten.progress = true;
     }

@@ -148,6 +148,40 @@ fn messages_from_before_the_first_subscription_do_not_come_when_the_log_fetches_
 }
 
 #[test]
+fn a_clock_that_was_ahead_at_the_first_subscription_hides_no_downtime() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        *lock(&machine.clock.0) = 600;
+        first_run(&machine, &keeper, LOG).await;
+
+        *lock(&machine.clock.0) = 0;
+        publish_earlier(&keeper, 0..2).await;
+        Reader::start(&machine, &keeper, with_options(LOG)).await.takes(0..2, true).await;
+    });
+}
+
+#[test]
+fn a_position_that_is_lost_with_the_side_files_is_reported() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        first_run(&machine, &keeper, LOG).await;
+        for path in ["/log-wal", "/log-wal0"] {
+            lock(&machine.disk).delete(path.as_ref());
+        }
+
+        publish_earlier(&keeper, 0..2).await;
+        let reader = Reader::start(&machine, &keeper, with_options(LOG)).await;
+        let has_lagged = async |mut events: Events| {
+            while timeout(seconds(10.0), events.next()).await.expect("a report") != Some(Event::Lagged(None)) {}
+            events
+        };
+        reader.run(has_lagged).await;
+    });
+}
+
+#[test]
 fn a_run_without_a_subscriber_neither_creates_nor_moves_the_position() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;

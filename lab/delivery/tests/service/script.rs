@@ -15,7 +15,7 @@ use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    machine::{Disk, Network, Process, Status, Weakness, lock, read_log},
+    machine::{Clock, Disk, Network, Process, Status, Weakness, lock, read_log},
     world::{LONG, Member, Peer, World, seconds},
 };
 
@@ -26,6 +26,7 @@ pub(crate) const OUTBOX: &str = "delivery.publish_only=true,log.path=/log,log.ou
 pub(crate) struct Machine {
     number: usize,
     pub(crate) disk: Arc<Mutex<Disk>>,
+    pub(crate) clock: Arc<Clock>,
     pub(crate) close_timeout: Option<Duration>,
     pub(crate) neighbors: usize,
     pub(crate) max_message_size: usize,
@@ -39,6 +40,7 @@ impl Machine {
         Self {
             number,
             disk: Arc::default(),
+            clock: Arc::default(),
             close_timeout: None,
             max_message_size: dtt_core::NodeConfig::default().max_message_size(),
             neighbors: 5,
@@ -52,7 +54,7 @@ impl Machine {
     }
 
     pub(crate) async fn start(&self) -> Peer {
-        let process = Process::new(self.number, self.network.clone(), self.disk.clone(), Arc::default());
+        let process = Process::new(self.number, self.network.clone(), self.disk.clone(), self.clock.clone());
         let config =
             Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone()).neighbors(self.neighbors);
         let mut config = config.max_message_size(self.max_message_size);
