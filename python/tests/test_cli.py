@@ -17,6 +17,7 @@ import stat
 import struct
 import subprocess
 import sys
+import tempfile
 import termios
 import time
 from datetime import datetime
@@ -52,11 +53,17 @@ def here(testnet: dtt.Testnet) -> list[str]:
     return ["--bootstrap", ",".join(testnet.bootstrap), "--no-lan", "--no-state"]
 
 
+#: A port stays unbound until its process starts. So each test process locks that port's byte in this file, and never draws a port twice.
+_PORT_LOCKS = os.open(Path(tempfile.gettempdir(), f"dtt-test-ports-{os.getuid()}"), os.O_WRONLY | os.O_CREAT, 0o600)
+_PORTS = iter(random.sample(range(20_000, 30_000), 10_000))
+
+
 def free_port() -> int:
     """A UDP port that is free now. It is below those that the system gives to sockets without a port of their choice."""
     while True:
-        port = random.randrange(20_000, 30_000)
+        port = next(_PORTS)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free, contextlib.suppress(OSError):
+            fcntl.lockf(_PORT_LOCKS, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
             free.bind(("127.0.0.1", port))
             return port
 
