@@ -90,7 +90,9 @@ def test_ctrl_c_ends_the_first_program_without_a_traceback(testnet: dtt.Testnet,
         topic.joined(PATIENCE)
         process.send_signal(signal.SIGINT)
         output, errors = process.communicate(timeout=PATIENCE)
-    assert (process.returncode, errors) == (0, ""), (output, errors)
+    # The signal can come before the acknowledgment of the program's greeting, which is then rightly reported.
+    others = [line for line in errors.splitlines() if "no other member has acknowledged" not in line]
+    assert (process.returncode, others) == (0, []), (output, errors)
 
 
 def test_no_program_joins_the_public_network_with_a_fixed_secret() -> None:
