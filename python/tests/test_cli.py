@@ -53,7 +53,8 @@ def here(testnet: dtt.Testnet) -> list[str]:
     return ["--bootstrap", ",".join(testnet.bootstrap), "--no-lan", "--no-state"]
 
 
-#: A port stays unbound until its process starts. So each test process locks that port's byte in this file, and never draws a port twice.
+#: A port stays unbound until its process starts. So each test process locks that port's byte in this file, and never draws a
+#: port twice.
 _PORT_LOCKS = os.open(Path(tempfile.gettempdir(), f"dtt-test-ports-{os.getuid()}"), os.O_WRONLY | os.O_CREAT, 0o600)
 _PORTS = iter(random.sample(range(20_000, 30_000), 10_000))
 
