@@ -198,15 +198,20 @@ fn a_write_is_not_called_unconfirmed_when_its_keepers_disk_has_filled_since() {
     simulate(async |mut world| {
         let (machine, keeper) = found_without_dht(&mut world).await;
         let sensor = world.peer().await.meet_with(&keeper, with_options(JOB)).await;
+        // This node asks for no receipt before its `sync`.
+        let careless = with_options("delivery.publish_only=true,delivery.confirm_on_close=false");
+        let careless = world.peer().await.meet_with(&keeper, careless).await;
         let other = world.peer().await.meet_with(&keeper, with_options(JOB)).await;
         set(&sensor, "pressure", "2.1").await.unwrap();
+        set(&careless, "level", "3").await.unwrap();
         sleep(seconds(5.0)).await;
 
         fill_disk(&machine, true);
         other.publish(numbered(0..1, 4)).await;
         sleep(seconds(5.0)).await;
-        assert_eq!(sync_outcome(&sensor).await, SyncOutcome::TimedOut);
+        assert_eq!(sync_outcome(&sensor).await, SyncOutcome::Complete);
+        assert_eq!(sync_outcome(&careless).await, SyncOutcome::TimedOut);
         fill_disk(&machine, false);
-        assert!(sync(&sensor).await);
+        assert!(sync(&careless).await);
     });
 }
