@@ -112,7 +112,14 @@ async fn try_to_publish(member: &Member, number: u32, size: usize) -> dtt_core::
 
 /// Publishes from this number on until the log refuses a message. Returns that message's number.
 async fn fill(member: &Member, first: u32, size: usize) -> u32 {
+    fill_with_pauses(member, first, size, Duration::ZERO).await
+}
+
+async fn fill_with_pauses(member: &Member, first: u32, size: usize, pause: Duration) -> u32 {
     for number in first..first + 1000 {
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
         if let Err(error) = try_to_publish(member, number, size).await {
             assert!(error.kind() == ErrorKind::System && error.to_string().contains("log.size"), "{error}");
             return number;
@@ -160,7 +167,8 @@ fn confirmed_messages_make_room_for_as_many_only_copies_as_fit_whatever_their_si
             assert!(sync(&author).await);
             keeper.exit().await;
 
-            let end = fill(&author, 1000, size).await;
+            // Only trimming makes the estimate exact, and a burst can outrun the disk.
+            let end = fill_with_pauses(&author, 1000, size, seconds(0.1)).await;
             author.exit().await;
             assert!(fitting.contains(&(end - 1000)), "{end}");
             assert!(has_all(&machine.durable(&ticket).await, 1000..end));
