@@ -83,8 +83,11 @@ impl Model<'_> {
         sizes.into_iter().flatten().map(|size| size + OVERHEAD).sum()
     }
 
+    /// A log that has lost messages may fetch one again that it had trimmed. That later place says nothing about the first one.
     fn places(&self, member: usize) -> Places {
+        let lost_at = self.losses(member).next().map_or(Duration::MAX, |loss| loss.at);
         let events = self.processes_of(member).flat_map(|it| &self.trace.processes[it].cursor);
+        let events = events.filter(|(at, _)| *at <= lost_at);
         let mut places = Places::new();
         for (place, id) in ids(events.map(|(_, seen)| seen)).enumerate() {
             places.entry(id).or_insert(place);
