@@ -82,9 +82,10 @@ impl Owed {
 
     /// Those numbers of a gap in the log of which the subscriber has yet to be told.
     pub(super) fn unreported(&mut self, id: &SessionId, first: u64, end: u64) -> Ranges {
-        let by_age = self.ask_timeline(id, |timeline, since| Some(timeline.end_at(since)));
+        let by_age = self.ask_timeline(id, |timeline, since| Some(end_of_older(timeline, id.session as Millis, since)));
         let progress = self.progress(id);
-        let Some(owed_from) = progress.live_from.into_iter().chain(by_age).min() else { return Ranges::default() };
+        let starts = [progress.live_from, progress.delivered.first(), by_age];
+        let Some(owed_from) = starts.into_iter().flatten().min() else { return Ranges::default() };
         Ranges::of(owed_from.clamp(first, end), end).without(&progress.delivered).without(&progress.reported)
     }
 
@@ -102,14 +103,23 @@ impl Owed {
     }
 }
 
+/// The number after the messages that were published by the time `since`, of those that the author's clock dates at `stamped_at` or later.
+///
+/// The timeline rests on ages. A keeper that restarts with a clock that has stepped forward overstates those, by as much as clocks may
+/// differ. If the author's clock contradicts the timeline, one of the two is wrong. An unasked message then does less harm than a lost one.
+fn end_of_older(timeline: &Timeline, stamped_at: Millis, since: Millis) -> u64 {
+    let doubt = if stamped_at > since { ms(MAX_CLOCK_SKEW) } else { 0 };
+    timeline.end_at(since - doubt)
+}
+
 /// Whether a message was published by the time `since`.
 ///
-/// The timeline rests on ages, so the author's clock plays no part in it. But the timeline is coarse, and a message can look younger than it
-/// is. Between the two marks around `since`, the author's timestamp therefore decides, if it fits those marks and leaves no doubt.
+/// The timeline is coarse, and a message can look younger than it is. Between the two marks around `since`, the author's timestamp
+/// therefore decides, if it fits those marks and leaves no doubt.
 fn is_older(timeline: &Timeline, number: u64, sent_at: Option<Millis>, since: Millis) -> bool {
     let Some((old_end, old_at)) = timeline.marks().take_while(|(_, at)| *at <= since).last() else { return false };
     if number < old_end {
-        return true;
+        return number < end_of_older(timeline, sent_at.unwrap_or(Millis::MIN), since);
     }
 
     let is_before_next_mark = timeline.time_of(number) == timeline.time_of(old_end);
@@ -141,6 +151,18 @@ mod tests {
         ];
         for (number, sent_at, expected) in cases {
             assert_eq!(is_older(&timeline, number, Some(sent_at), since), expected, "{number} at {sent_at}");
+        }
+    }
+
+    #[test]
+    fn a_later_timestamp_outweighs_an_age_only_as_far_as_clocks_may_differ() {
+        const MINUTE: Millis = 60_000;
+        let since = 100 * HOUR;
+        let cases = [(14, since + 1, false), (14, since, true), (15, since + 1, true)];
+        for (minutes, sent_at, expected) in cases {
+            let mut timeline = Timeline::default();
+            timeline.note(1, since - minutes * MINUTE);
+            assert_eq!(is_older(&timeline, 0, Some(sent_at), since), expected, "{minutes} minutes, sent at {sent_at}");
         }
     }
 }

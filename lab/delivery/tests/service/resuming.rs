@@ -162,6 +162,24 @@ fn a_clock_that_was_ahead_at_the_first_subscription_hides_no_downtime() {
 }
 
 #[test]
+fn a_keeper_that_restarts_with_a_clock_that_is_ahead_hides_no_downtime() {
+    simulate(async |mut world| {
+        let keepers_machine = Machine::new(&mut world);
+        let keeper = keepers_machine.found().await;
+        let machine = Machine::new(&mut world);
+        first_run(&machine, &keeper, LOG).await;
+        publish_earlier(&keeper, 0..2).await;
+
+        // The keeper takes the step of its clock for downtime, so its messages look older than the first subscription.
+        let ticket = keeper.invitation();
+        keeper.exit().await;
+        *lock(&keepers_machine.clock.0) = 300;
+        let keeper = keepers_machine.start().await.join_with(&ticket, with_options(LOG)).await;
+        Reader::start(&machine, &keeper, with_options(LOG)).await.takes(0..2, true).await;
+    });
+}
+
+#[test]
 fn a_position_that_is_lost_with_the_side_files_is_reported() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
