@@ -108,13 +108,17 @@ impl Choice<'_> {
 
     /// The peers that offer the session's next message, or whose gossip is bringing the session.
     fn holders(&self, id: &SessionId) -> impl Iterator<Item = (&PeerId, &Link)> {
-        let next = self.index.sessions[id].positions.settled();
+        let session = &self.index.sessions[id];
+        let next = session.positions.settled();
+        // An offer may be a superset. Members that took each other for holders would announce routes, and so wait for each other.
+        let (refused, refusing) = &session.refusals;
+        let has_refused = move |peer: &PeerId| *refused == next && refusing.contains(peer);
         // A false claim may have settled the highest number.
         let numbers = Ranges::of(next, next.saturating_add(1));
         let gossip_source = self.gossip_source(id);
 
         self.links.active_remote().filter(move |(peer, link)| {
-            let is_offering = link.fetch.is_credible() && link.has_promised(id, &numbers);
+            let is_offering = link.fetch.is_credible() && link.has_promised(id, &numbers) && !has_refused(peer);
             is_offering || gossip_source == Some(**peer)
         })
     }

@@ -124,6 +124,8 @@ pub(super) struct Session {
     pub(super) stuck_since: Option<Millis>,
     /// When a peer last had a route to that message.
     pub(super) expected_at: Option<Millis>,
+    /// The number of the first payload that is being downloaded, and the peers that offer its message but have responded without it.
+    pub(super) refusals: (u64, Vec<PeerId>),
 }
 
 impl Session {

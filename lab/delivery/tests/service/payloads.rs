@@ -158,6 +158,31 @@ fn whoever_sends_a_lot_and_closes_hands_it_over_or_the_others_are_told_soon() {
     });
 }
 
+/// Each reader offers a superset of what it holds. That must not make the readers wait for each other.
+#[test]
+fn readers_without_order_report_a_payload_that_has_died_with_its_author() {
+    simulate(async |mut world| {
+        let [author] = world.swarm().await;
+        let mut readers = Vec::new();
+        for _ in 0..3 {
+            let reader = world.peer().await.meet_with(&author, with_options("delivery.in_order=false")).await;
+            readers.push((reader.topic.subscribe(), reader));
+        }
+        sleep(seconds(3.0)).await;
+
+        let sizes = [100, 1 << 20, 100];
+        author.publish(Vec::from_iter((0..).zip(sizes).flat_map(|(at, size)| numbered(at..at + 1, size)))).await;
+        sleep(DELAY + DELAY / 2).await;
+        author.kill();
+
+        for (events, _) in &mut readers {
+            let report =
+                async { while !matches!(events.next().await, Some(Event::Missed { first: 1, count: 1, .. })) {} };
+            timeout(seconds(60.0), report).await.expect("a report");
+        }
+    });
+}
+
 #[test]
 fn closing_goes_on_if_the_caller_stops_waiting() {
     simulate(async |mut world| {

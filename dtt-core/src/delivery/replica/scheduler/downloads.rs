@@ -176,6 +176,9 @@ impl Run<'_> {
         if !self.index.takes_messages() || lacks_room_to_start() {
             return Err(Stop::Postponed);
         }
+        if let Some(session) = self.index.sessions.get_mut(&id).filter(|it| it.positions.settled() == number) {
+            session.refusals = (number, progress.refused.clone());
+        }
         let isolated_since = isolated_since.filter(|_| !download.has_author_left);
         let clock = self.scheduler.download_clock(now, id);
         if !download.is_online && isolated_since.is_some_and(|since| now - since < ms(timers::OFFLINE_TIMEOUT)) {
