@@ -74,7 +74,7 @@ mod short {
 
     #[test]
     fn an_idle_node_keeps_its_home_relay() {
-        relays::idle_home_relay(Duration::from_secs(80));
+        relays::idle_home_relay(Duration::from_secs(80), Duration::from_secs(80));
     }
 
     #[test]
@@ -288,10 +288,10 @@ mod full {
         routers::idle_cost(Mainline);
     }
 
-    /// It ends before the node refreshes its outside addresses, which it does ten minutes after its last probe.
+    /// The node refreshes its outside addresses ten minutes after its last probe. That ends the quiet time, but not the connection.
     #[test]
     fn idle_home_relay() {
-        relays::idle_home_relay(Duration::from_secs(540));
+        relays::idle_home_relay(Duration::from_secs(540), Duration::from_secs(720));
     }
 
     #[test]

@@ -332,9 +332,10 @@ pub(crate) fn dead_relay() {
     }
 }
 
-/// A node settles at its home relay: for this long, it neither probes the relay, nor opens or closes a connection to it. A node that left
-/// its relay when idle would choose it again each minute. The node also searches ever more rarely for a router with UPnP.
-pub(crate) fn idle_home_relay(time: Duration) {
+/// A node settles at its home relay: for `quiet_time`, it neither probes the relay, nor opens or closes a connection to it. The same
+/// connection lasts for `whole_time`. A node that left its relay when idle would choose it again each minute. The node also searches ever
+/// more rarely for a router with UPnP.
+pub(crate) fn idle_home_relay(quiet_time: Duration, whole_time: Duration) {
     let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
     let options = [&options_for(&relay)[..], &["port_mapping=true".into()]].concat();
@@ -362,7 +363,7 @@ pub(crate) fn idle_home_relay(time: Duration) {
     let begin = Instant::now();
     let mut probes = 0;
     let mut quiet_since = begin;
-    while quiet_since.elapsed() < time {
+    while quiet_since.elapsed() < quiet_time {
         assert!(quiet_since < begin + LIMIT, "the node does not settle at its relay");
         thread::sleep(Duration::from_secs(1));
         let before = std::mem::replace(&mut probes, packets("probes"));
@@ -370,6 +371,17 @@ pub(crate) fn idle_home_relay(time: Duration) {
             quiet_since = Instant::now();
         }
     }
+
+    let own_ends = || -> Vec<String> {
+        let mut command = namespace.command("ss");
+        let listed = command.args(["-Htn", "state", "established", "dst", &RELAY.to_string()]).output().unwrap();
+        listed.stdout.lines().map(|line| line.unwrap().split_whitespace().nth(2).unwrap().to_owned()).collect()
+    };
+    let settled = own_ends();
+    assert_eq!(settled.len(), 1, "{settled:?}");
+    thread::sleep(whole_time.saturating_sub(quiet_since.elapsed()));
+    let later = own_ends();
+    assert!(later.contains(&settled[0]), "the connection from {settled:?} has given way to {later:?}");
 
     // A search has three packets. The interval between searches begins at 30 s, and doubles.
     let searches = packets("searches") / 3;
