@@ -71,8 +71,9 @@ for (const ending of ['node.unref()', 'process.exit()']) {
   test(`a job that has just joined delivers its message at ${ending}`, async () => {
     const name = `job ${ending}`;
     const topic = await (await start()).join(name, { secret: 's' });
+    const events = topic.events();
     assert.deepEqual(await run(`${alone(name, '20min')} ${ending};`), [0, '', '']);
-    assert.equal(String((await next(topic, 'received')).content), 'unheard');
+    assert.equal(String((await next(events, 'received')).content), 'unheard');
   });
 }
 

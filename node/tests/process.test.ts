@@ -46,6 +46,7 @@ test('process.exit gives its code at any moment, and the peers are told', async 
 for (const ending of ['node.unref()', 'process.exit()']) {
   test(`an exit listener still has its node after ${ending}`, async () => {
     const topic = await (await start()).join(ending, { secret: 's' });
+    const events = topic.events();
     const ended = await run(
       `const node = await Node.start({ ...options, closeTimeout: '20min' });
        const topic = await node.join('${ending}', { secret: 's' });
@@ -54,7 +55,7 @@ for (const ending of ['node.unref()', 'process.exit()']) {
        ${ending};`,
     );
     assert.deepEqual(ended, [0, '', '']);
-    assert.equal(String((await next(topic, 'received')).content), 'goodbye');
+    assert.equal(String((await next(events, 'received')).content), 'goodbye');
   });
 }
 

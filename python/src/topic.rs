@@ -119,6 +119,17 @@ impl Topic {
         Ok(self.0.get()?.lacks_access_list())
     }
 
+    /// Lets this node's tickets mark it as a keeper.
+    fn mark_as_keeper(&self) -> Result<(), Fault> {
+        self.0.get()?.mark_as_keeper();
+        Ok(())
+    }
+
+    /// Why calls wait, if the ticket marks a keeper and the node reaches none.
+    fn absent_keepers(&self) -> Result<Option<String>, Fault> {
+        Ok(self.0.get()?.absent_keepers())
+    }
+
     fn access(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         access_list(py, self.0.get()?.access().map_err(Fault::from)?)
     }

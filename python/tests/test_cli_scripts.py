@@ -151,7 +151,7 @@ def test_a_timeout_without_the_internet_says_nothing_of_the_dht(shell: Shell, tm
 
 
 def test_pub_fails_if_the_member_that_is_there_does_not_take_the_message(shell: Shell) -> None:
-    shell.member()
+    shell.stack.enter_context(shell.member().events())
     options = shell.ticket_file.with_name("options")
     options.write_text("unsigned_messages = TRUE  # the member refuses these\n")
     code, _, errors = shell.run("pub", "--config", options, "-m", "lost", "--wait", "2")

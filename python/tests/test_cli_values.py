@@ -150,7 +150,7 @@ def test_a_watch_prints_a_write_and_confirms_nothing(shell: Shell, tmp_path: Pat
     with pytest.raises(dtt.UnconfirmedError):
         topic.set("key", b"changed", stores=0, timeout=1)
     assert watch.stdout.readline() == b"key\tchanged\n"
-    shell.member()
+    shell.stack.enter_context(shell.member().watch())
     topic.set("key", b"confirmed", stores=0, timeout=PATIENCE)
 
 

@@ -120,6 +120,8 @@ def run(testnet: dtt.Testnet, source: str, message: Callable[[str], bytes]) -> d
         # One secret only: topics of one name share their slots, and another secret's record hides what is waited for.
         secret = "our secret" if "our secret" in source or "SECRET" in source else "..."
         topics = [node.join(topic, secret=secret) for topic in partners(source)]
+        # Only a member that reads acknowledges the program's messages.
+        subscribers = [topic.events(timeout=PATIENCE) for topic in topics]
         deadline, number, ended = time.monotonic() + 2 * PATIENCE, 0, False
         while process.poll() is None and time.monotonic() < deadline:
             for topic in topics:
@@ -137,7 +139,7 @@ def run(testnet: dtt.Testnet, source: str, message: Callable[[str], bytes]) -> d
         assert (process.returncode, unannounced(errors, source)) == (0, ""), (output, errors)
         if "!echo " not in source:
             return None
-        return next(event for event in topics[0].events(timeout=PATIENCE) if isinstance(event, dtt.Received))
+        return next(event for event in subscribers[0] if isinstance(event, dtt.Received))
 
 
 @pytest.mark.parametrize(("name", "source"), blocks(), ids=[name for name, _ in blocks()])

@@ -27,7 +27,8 @@ def swarm(
         keeper = stack.enter_context(blocking.Node(config.with_options("delivery.max_payload=4KiB")))
         kept = stack.enter_context(keeper.join(ticket, log=folder / "keeper.log"))
         reader = stack.enter_context(blocking.Node(config))
-        stack.enter_context(reader.join(kept.ticket(addresses=True))).joined(PATIENCE)
+        read = stack.enter_context(reader.join(kept.ticket(addresses=True), timeout=PATIENCE))
+        stack.enter_context(read.events())
 
         if names_keeper:
             config = config.with_options(f"delivery.keepers={keeper.id}")

@@ -81,8 +81,8 @@ def phone(bootstrap: str, ticket: str, folder: str) -> None:
 @linux
 def test_a_suspended_node_has_no_socket_and_no_lock(testnet: dtt.Testnet, tmp_path: Path) -> None:
     with blocking.Node(testnet.node_config()) as node, node.join(dtt.Ticket.create()) as topic:
-        in_a_process("phone", ",".join(testnet.bootstrap), str(topic.ticket(addresses=True)), str(tmp_path))
         events = topic.events(PATIENCE)
+        in_a_process("phone", ",".join(testnet.bootstrap), str(topic.ticket(addresses=True)), str(tmp_path))
         assert [hear(events), hear(events)] == [b"first", b"second"]
 
 
@@ -104,8 +104,8 @@ def test_a_node_that_abandons_a_dial_closes_its_sockets_and_resumes(testnet: dtt
     with blocking.Node(testnet.node_config()) as sleeper:
         ticket_of_sleeper = str(sleeper.join(dtt.Ticket.create()).ticket(addresses=True))
     with blocking.Node(testnet.node_config()) as node, node.join(dtt.Ticket.create()) as topic:
-        in_a_process("dialing_phone", ",".join(testnet.bootstrap), str(topic.ticket(addresses=True)), ticket_of_sleeper)
         events = topic.events(PATIENCE)
+        in_a_process("dialing_phone", ",".join(testnet.bootstrap), str(topic.ticket(addresses=True)), ticket_of_sleeper)
         assert [hear(events), hear(events)] == [b"first", b"second"]
 
 

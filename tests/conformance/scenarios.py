@@ -330,7 +330,8 @@ async def cursors_lose_nothing_for_a_slow_reader(world: World) -> None:
 
 @scenario
 async def confirmations_count_the_members_that_store(world: World) -> None:
-    author, _ = await world.pair()
+    author, reader = await world.pair()
+    await world.queue(reader)
     confirm = partial(world.driver.begin, "confirm", author.name)
     await confirm(b"delivered", 0, NO_TIMEOUT).ok()
     await world.meet(author, await world.node(f"log.path={world.folder / 'job'}", "delivery.publish_only=true"))
@@ -748,6 +749,7 @@ async def a_stolen_key_keeps_only_the_messages_that_the_owner_has(world: World) 
 async def values_reach_a_newcomer_and_a_watch(world: World) -> None:
     do, begin, items = world.driver.do, world.driver.begin, world.driver.items
     began, (first, second) = time.time(), await world.pair()
+    await world.queue(second)
     odd, binary = "küche/<b> \n\N{FIRE}".encode(), bytes(range(256))
     # These writes wait for the first catch-up, and still take effect in the order of their calls.
     await do("set", first.name, b"kitchen/temp", "", NO_TIMEOUT, *numbered(0, 100))
@@ -1033,7 +1035,8 @@ async def a_node_pauses_and_resumes_and_syncs_with_a_member(world: World) -> Non
         ("resume", "false,false"),
     ):
         assert await do("mode", topic.node.name, change) == f"{flags},1"
-    first, _second = await world.pair()
+    first, second = await world.pair()
+    await world.queue(second)
     await do("broadcast", first.name, b"hello")
     assert await do("sync", first.node.name, NO_TIMEOUT) == "true"
 
@@ -1042,7 +1045,7 @@ async def a_node_pauses_and_resumes_and_syncs_with_a_member(world: World) -> Non
 async def a_sync_report_says_why_the_call_ended(world: World) -> None:
     do, topic = world.driver.do, await world.alone()
     assert await do("sync_report", topic.node.name, 100) == "timed_out,false"
-    await world.meet(topic, await world.node())
+    await world.queue(await world.meet(topic, await world.node()))
     await do("broadcast", topic.name, b"hello")
     assert await do("sync_report", topic.node.name, NO_TIMEOUT) == "complete,false"
     await do("stop", topic.node.name)

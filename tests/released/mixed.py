@@ -110,7 +110,8 @@ async def member(options: dict[str, Any]) -> None:
         async with node.join(**place, **log, **serves, **more) as topic:
             if "nick" in options:
                 await topic.set_nick(options["nick"])
-            hearing = asyncio.create_task(asyncio.sleep(0) if options.get("job") else hear(topic))
+            reads = options.get("reads", not options.get("job"))
+            hearing = asyncio.create_task(hear(topic) if reads else asyncio.sleep(0))
             if options.get("presence"):
                 await topic.members()
             if not options.get("first"):
@@ -299,6 +300,18 @@ def many_payloads(one: str, other: str, bootstrap: str) -> None:
     for size in sizes:
         ann.says(size)
     bob.hears(["first", *map(as_heard, sizes)])
+
+
+def marked_keeper(last: str, bootstrap: str) -> None:
+    """The last release skips a ticket's mark. Its author is confirmed as before, also by a member that reads nothing."""
+    import dtt
+
+    absent = dtt.SecretKey.generate().id
+    idle = Member(TODAY, bootstrap=bootstrap, first=True, reads=False, options=f"delivery.keepers={absent}")
+    author = Member(last, bootstrap=bootstrap, ticket=idle.ready())
+    author.ready()
+    author.says("reading")
+    assert author.answers({"sync": "key"}, "synced") == [True, None]
 
 
 def version_1(one: str, other: str, bootstrap: str) -> None:
@@ -820,7 +833,7 @@ PAIRED: list[Callable[..., None]] = [
     many_payloads,
 ]
 #: These take only the release.
-SINGLE: list[Callable[..., None]] = [outbox, reader_position, expiring_proofs]
+SINGLE: list[Callable[..., None]] = [outbox, reader_position, marked_keeper, expiring_proofs]
 LONG_TIER = [local_network, expiring_proofs]
 
 

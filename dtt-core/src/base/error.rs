@@ -202,12 +202,26 @@ pub enum Error {
     /// A topic without a log has closed, and no other member had acknowledged its newest message or write. Its kind is
     /// [`ErrorKind::Timeout`].
     #[error(
-        "the topic is closed, but no other member has acknowledged its newest {what}, so that {what} may be lost; run a keeper, \
-         give the topic a log (log.path), or set delivery.confirm_on_close=false if such a loss does not matter"
+        "the topic is closed, but {why}, so that {what} may be lost; run a keeper, give the topic a log (log.path), or set \
+         delivery.confirm_on_close=false if such a loss does not matter"
     )]
     Unacknowledged {
         /// `message` or `write`.
         what: &'static str,
+        /// Whose acknowledgment is missing.
+        why: String,
+    },
+    /// The time allowed for the call is over, the ticket marks a keeper, and the node reaches none. Its kind is [`ErrorKind::Timeout`].
+    #[error("{what} did not finish within {} ms: {why}", .after.as_millis())]
+    NoKeeper {
+        /// The call that did not finish.
+        what: &'static str,
+        /// The time that was allowed.
+        after: Duration,
+        /// Whether the call has written a value, so that only its confirmation is missing.
+        is_written: bool,
+        /// It names the keepers that the ticket marks.
+        why: String,
     },
     /// The table of values has no room. Its kind is [`ErrorKind::Refused`].
     #[error("values.size: {0}")]
@@ -233,6 +247,7 @@ impl Error {
             Error::Timeout { .. }
             | Error::NotJoined { .. }
             | Error::ValueTimeout { .. }
+            | Error::NoKeeper { .. }
             | Error::Unacknowledged { .. } => ErrorKind::Timeout,
             Error::Bind { .. } => ErrorKind::Bind,
             Error::Dht { .. } => ErrorKind::Dht,
@@ -250,7 +265,7 @@ impl Error {
 
     /// Whether a write of a value has happened although its call has timed out. Only its confirmation is missing then.
     pub fn is_written(&self) -> bool {
-        matches!(self, Error::ValueTimeout { is_written: true, .. })
+        matches!(self, Error::ValueTimeout { is_written: true, .. } | Error::NoKeeper { is_written: true, .. })
     }
 
     /// Whether a join has failed because another process has the topic's log open, or a start because another node runs on the `dir`.

@@ -122,7 +122,7 @@ impl Client {
             }
 
             let voided = match &mut update {
-                Update::Haves(haves, _) => delivery.screen(haves, opener.is_keeper()),
+                Update::Haves(haves, ..) => delivery.screen(haves, opener.is_keeper()),
                 _ => Vec::new(),
             };
             let follow_up = delivery.update(|replica| {

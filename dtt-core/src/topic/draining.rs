@@ -55,10 +55,18 @@ impl Features {
     /// The error of `close`, if the topic stops now.
     pub(super) fn unacknowledged(&self) -> Option<Error> {
         self.confirming.as_ref()?;
-        if !self.delivery.is_newest_acknowledged() {
-            return Some(Error::Unacknowledged { what: "message" });
-        }
-        (!self.values.are_writes_received()).then_some(Error::Unacknowledged { what: "write" })
+        let what = if !self.delivery.is_newest_acknowledged() {
+            "message"
+        } else if !self.values.are_writes_received() {
+            "write"
+        } else {
+            return None;
+        };
+        let why = match self.describe_marks() {
+            Some(marks) => format!("{marks}, and no keeper has stored the topic's newest {what}"),
+            None => format!("no other member has acknowledged its newest {what}"),
+        };
+        Some(Error::Unacknowledged { what, why })
     }
 
     pub(super) async fn run_drain(&self, drain: Drain<'_>) {

@@ -1,6 +1,9 @@
 //! What a topic of protocol version 2 consists of.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
+
+use data_encoding::HEXLOWER;
+use iroh::EndpointId;
 
 use super::{confirming::Confirming, named_readers::NamedReaders};
 use crate::{
@@ -45,5 +48,21 @@ impl Features {
     /// Whether some member has acknowledged each of this node's messages and writes. It asks nobody.
     pub(super) fn has_receipts_for_all(&self) -> bool {
         self.delivery.has_receipts_for_all() && self.values.has_receipts_for_all()
+    }
+
+    pub(crate) fn mark_keepers(&self, keepers: &BTreeSet<EndpointId>) {
+        if !keepers.is_empty() {
+            self.delivery.update(|replica| replica.mark_keepers(keepers.iter().map(|keeper| *keeper.as_bytes())));
+        }
+    }
+
+    /// Names the ticket's keepers for an error's text. `None` if a member without a log may stand in for a keeper.
+    pub(super) fn describe_marks(&self) -> Option<String> {
+        let keepers: Vec<_> = self.delivery.replica().expected_keepers().map(|id| HEXLOWER.encode(&id)).collect();
+        match keepers.as_slice() {
+            [] => None,
+            [keeper] => Some(format!("the ticket marks the keeper {keeper}")),
+            _ => Some(format!("the ticket marks the keepers {}", keepers.join(", "))),
+        }
     }
 }

@@ -2,6 +2,7 @@ mod access;
 mod background;
 mod barrier;
 mod closing;
+mod keepers;
 mod log;
 mod members;
 mod publishing;
@@ -12,7 +13,7 @@ mod values;
 mod weak;
 
 use std::{
-    collections::HashSet,
+    collections::{BTreeSet, HashSet},
     fmt,
     sync::{Arc, Mutex},
     time::Duration,
@@ -239,10 +240,12 @@ impl Topic {
         Events::new(queue, Some(self.inner.clone()))
     }
 
-    /// A member with `delivery.publish_only` takes the messages of others only from its first read on.
+    /// A member with `delivery.publish_only` takes the messages of others only from its first read on. Any other member
+    /// without a log confirms them from then on.
     fn begin_reading(&self) {
         if let Some(features) = self.inner.outbound.features() {
             features.delivery.begin_reading(&features.sender);
+            features.values.note_reader();
         }
     }
 
@@ -256,6 +259,9 @@ impl Topic {
     /// With `addresses`, it names this node and where the node can be reached now, and up to 7 of its neighbors, as far as
     /// these let others name their addresses. A newcomer dials them at once, beside looking in the DHT. With the option
     /// `address_hints` at `relay_only`, the ticket names no IP address of this node, and with `off` no address at all.
+    ///
+    /// Such a ticket also marks the keepers in `delivery.keepers`, and the neighbors that this node's own ticket marks. Its
+    /// recipients let no member without a log stand in for a keeper.
     ///
     /// Fails on a topic of protocol version 1.
     pub fn ticket(&self, addresses: bool) -> Result<Ticket> {
@@ -272,12 +278,12 @@ impl Topic {
 
         let Some(book) = self.context().addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
         let is_full_member = |neighbor: &EndpointId| !self.inner.parts.membership.kind_of(neighbor).is_leaf();
-        let mut neighbors: Vec<_> = self
-            .neighbors()
-            .into_iter()
-            .filter(is_full_member)
-            .map(|neighbor| book.address_of(neighbor, &self.id().hash()))
-            .collect();
+        let keepers = self.keepers_to_mark(features);
+        let mut members: BTreeSet<_> = self.neighbors().into_iter().filter(is_full_member).collect();
+        members.extend(&keepers);
+        members.remove(&features.control.id());
+        let mut neighbors: Vec<_> = members.into_iter().map(|id| book.address_of(id, &self.id().hash())).collect();
+        neighbors.sort_by_key(|node| !keepers.contains(&node.id));
         let mut own = book.endpoint().expected_addr();
         match self.context().config.address_hints() {
             AddressHints::RelayOnly => own.addrs.retain(TransportAddr::is_relay),
@@ -286,14 +292,16 @@ impl Topic {
         }
 
         // A ticket keeps the first addresses of each node, whatever they are worth.
-        own.addrs = address_ranking::own(own.addrs).into_iter().take(Ticket::MAX_ADDRESSES).collect();
+        let room = |node: &EndpointAddr| Ticket::MAX_ADDRESSES - usize::from(keepers.contains(&node.id));
+        let own_room = room(&own);
+        own.addrs = address_ranking::own(own.addrs).into_iter().take(own_room).collect();
         for neighbor in &mut neighbors {
-            neighbor.addrs = address_ranking::of_peer(std::mem::take(&mut neighbor.addrs), Ticket::MAX_ADDRESSES)
-                .into_iter()
-                .collect();
+            let room = room(neighbor);
+            neighbor.addrs = address_ranking::of_peer(std::mem::take(&mut neighbor.addrs), room).into_iter().collect();
         }
         let nodes = std::iter::once(own).chain(neighbors);
-        ticket.with_nodes(nodes.filter(|node| !node.is_empty()).take(Ticket::MAX_NODES))
+        let nodes = nodes.filter(|node| !node.is_empty() || keepers.contains(&node.id));
+        Ok(ticket.with_nodes(nodes.take(Ticket::MAX_NODES))?.with_keepers(keepers))
     }
 
     /// What the topic has done so far. [`TopicStats`] says how to read the numbers.

@@ -83,6 +83,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         publisher.check_session(config.timeouts().broadcast_timeout());
     }
     let delivery = publisher.delivery.clone();
+    delivery.replica().await_subscriber();
     if config.delivery().publish_only() && (delivery.log.is_none() || config.log().outbox()) {
         delivery.replica().defer_reading();
     }

@@ -103,6 +103,9 @@ impl Values {
         };
 
         let mut machine = Machine::new(config.values().size() as u64, role, interest);
+        if delivery.log.is_none() {
+            machine.await_reader();
+        }
         if delivery.log.is_none() && config.delivery().confirm_on_close() {
             machine.want_receipts();
         }
@@ -235,13 +238,20 @@ impl Values {
 
     // Reading
 
+    /// The program reads messages or values, so it is no job that only publishes.
+    pub(crate) fn note_reader(&self) {
+        self.update(Machine::note_reader);
+    }
+
     pub(crate) fn get(&self, key: &str) -> Option<Value> {
+        self.note_reader();
         self.read(|machine| machine.get(&hash_key(key)).filter(|record| machine.shows(record)).cloned())
             .filter(Record::has_content)
             .and_then(|it| Value::of(&it))
     }
 
     pub(crate) fn matching(&self, filter: &Filter) -> BTreeMap<String, Value> {
+        self.note_reader();
         let records = self.read(|machine| present(machine, filter));
         records.iter().filter_map(Value::of).map(|value| (value.key.clone(), value)).collect()
     }
@@ -262,6 +272,7 @@ impl Values {
     /// The program reads values, so the node follows them from now on.
     fn follow(&self) {
         self.update(|machine| {
+            machine.note_reader();
             machine.follow();
             if let Some(stamp) = self.delivery.update(|replica| replica.observe_values()) {
                 machine.begin_catch_up(stamp, None);

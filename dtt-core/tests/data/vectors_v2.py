@@ -149,10 +149,13 @@ def address(text: str) -> bytes:
     return bytes([kind, len(value)]) + value
 
 
-def ticket(root: bytes, name: str, nodes: list[tuple[bytes, list[str]]]) -> str:
+def ticket(root: bytes, name: str, nodes: list[tuple[bytes, list[str]]], keepers: tuple[bytes, ...] = ()) -> str:
     content = b"\2" + root + bytes([len(name.encode())]) + name.encode() + bytes([len(nodes)])
     for seed, addresses in nodes:
-        content += public(ed25519(seed)) + bytes([len(addresses)]) + b"".join(map(address, addresses))
+        entries = list(map(address, addresses))
+        if seed in keepers:
+            entries.append(bytes([128, 0]))
+        content += public(ed25519(seed)) + bytes([len(entries)]) + b"".join(entries)
     content += hashlib.sha256(b"dtt/2 ticket" + content).digest()[:4]
     return "dtt" + base64.b32encode(content).decode().rstrip("=").lower()
 
@@ -241,6 +244,14 @@ def ticket_vectors(root: bytes) -> list[dict]:
             "root": root, "name_text": name, "ticket_text": ticket(root, name, nodes),
             "nodes": [{"id": public(ed25519(seed)), "addresses_text": addresses} for seed, addresses in nodes],
         })  # fmt: skip
+
+    nodes = [(b"\x07" * 32, some), (b"\x08" * 32, some[1:2]), (b"\x09" * 32, [])]
+    keepers = (b"\x07" * 32, b"\x09" * 32)
+    out.append({
+        "root": root, "name_text": "kept", "ticket_text": ticket(root, "kept", nodes, keepers),
+        "nodes": [{"id": public(ed25519(seed)), "addresses_text": addresses} for seed, addresses in nodes],
+        "keepers": [public(ed25519(seed)) for seed in keepers],
+    })  # fmt: skip
     return out
 
 

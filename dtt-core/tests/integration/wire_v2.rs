@@ -122,7 +122,9 @@ fn tickets() {
             })
         });
         let ticket = Ticket::new(root).with_name(vector["name_text"].as_str().unwrap()).unwrap();
-        let ticket = ticket.with_nodes(nodes).unwrap();
+        let keepers = vector["keepers"].as_array().into_iter().flatten();
+        let keepers = keepers.map(|id| EndpointId::from_bytes(&bytes32(id)).unwrap());
+        let ticket = ticket.with_nodes(nodes).unwrap().with_keepers(keepers);
         let text = vector["ticket_text"].as_str().unwrap();
         assert_eq!(*ticket.to_text(), text);
         assert_eq!(text.parse::<Ticket>().unwrap(), ticket);

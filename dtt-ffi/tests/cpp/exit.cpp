@@ -68,6 +68,7 @@ int main(int argc, char **argv) {
     dtt::testnet net(4);
     dtt::node member(net.config());
     dtt::topic topic = member.join("exit", "secret");
+    check(topic.local_values("#").empty(), "the member reads values, and so acknowledges writes");
     for (const std::string ending : {"destructors", "readers", "exit"}) {
         fs::create_directory(folder);
         const std::string command = std::string(argv[0]) + " " + net.bootstrap() + " " + (folder / "log").string() + " " + ending;

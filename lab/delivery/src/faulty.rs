@@ -169,8 +169,12 @@ impl Faulty {
     fn update(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
         let updates = match Update::from_bytes(frame)? {
             Update::Haves(..) if self.tells(SILENCE, 1.0) => Vec::new(),
-            Update::Haves(haves, _) if self.tells(HAVE, 0.2) => {
-                vec![Update::Haves(haves.into_iter().take(4).map(false_have).collect(), Default::default())]
+            Update::Haves(haves, ..) if self.tells(HAVE, 0.2) => {
+                vec![Update::Haves(
+                    haves.into_iter().take(4).map(false_have).collect(),
+                    Default::default(),
+                    Default::default(),
+                )]
             }
             Update::Hello(mut hello) if self.tells(UPDATE, 0.5) => {
                 let limit = absurd();

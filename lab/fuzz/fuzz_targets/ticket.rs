@@ -60,6 +60,7 @@ fn content(content: &[u8]) {
             assert_eq!(rest[1..=usize::from(rest[0])], *name.as_bytes());
             assert!(ticket.nodes().len() <= Ticket::MAX_NODES);
             assert!(ticket.nodes().iter().all(|node| node.addrs.len() <= Ticket::MAX_ADDRESSES));
+            assert!(ticket.keepers().iter().all(|keeper| ticket.nodes().iter().any(|node| node.id == *keeper)));
         }
         Err(TicketError::Version(version)) => assert!(version == content[0] && !(2..=4).contains(&version)),
         Err(TicketError::Content(_)) => assert!((2..=4).contains(&content[0])),
@@ -75,6 +76,8 @@ struct Parts {
     name: String,
     nodes: Vec<(u8, Option<String>, Vec<SocketAddr>)>,
     change: (u16, u8),
+    /// One bit for each node that is marked as a keeper.
+    marks: u8,
 }
 
 /// A ticket of any parts within the limits is read as it was written, and a changed one is not read.
@@ -93,6 +96,9 @@ fn write(parts: Parts) {
         }
     });
     let Ok(ticket) = ticket.with_nodes(nodes) else { return assert!(count > Ticket::MAX_NODES) };
+    let marked = ticket.nodes().iter().enumerate().filter(|(place, _)| parts.marks & (1 << place) != 0);
+    let keepers: Vec<_> = marked.map(|(_, node)| node.id).collect();
+    let ticket = ticket.with_keepers(keepers);
     let text = ticket.to_text();
     assert_eq!(read(&text).as_ref(), Ok(&ticket));
     let (at, to) = (usize::from(parts.change.0) % text.len(), char::from(parts.change.1));

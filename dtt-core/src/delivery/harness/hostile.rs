@@ -67,7 +67,11 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             let own = Advertisement::sign(&packet::topic(), swarm.key(liar), time(swarm, input), vec![input.byte()]);
             Update::Keepers(vec![own], vec![(swarm.id(input.below(swarm.size())), time(swarm, input))], Vec::new())
         }
-        _ => Update::Haves((0..=input.below(3)).map(|_| have(swarm, input)).collect(), Default::default()),
+        _ => Update::Haves(
+            (0..=input.below(3)).map(|_| have(swarm, input)).collect(),
+            Default::default(),
+            Default::default(),
+        ),
     }
 }
 

@@ -38,6 +38,8 @@ pub(super) struct Sources<'a> {
     pub(super) is_keeper: bool,
     /// Whether it is a keeper whose log has caught up on values, in this run or an earlier one.
     pub(super) has_caught_up_before: bool,
+    /// Whether it is no keeper, and its ticket marks one.
+    pub(super) needs_keeper: bool,
     pub(super) table: TableKind,
     /// Whether it is a leaf that takes no messages, and whose host is a keeper.
     pub(super) relies_on_host: bool,
@@ -115,7 +117,7 @@ impl CatchUp {
     /// A history that the peers offer whole takes nothing from a keeper that is not linked.
     pub(super) fn needs_listed_keepers(&self, sources: &Sources<'_>) -> bool {
         match self.scope {
-            Scope::History => sources.is_history_short,
+            Scope::History => sources.is_history_short || self.lacks_expected_keeper(sources),
             Scope::Messages => !sources.relies_on_host,
             Scope::Values(Purpose::Write) => !sources.relies_on_host || sources.reads_values,
             Scope::Values(_) => true,
@@ -129,6 +131,13 @@ impl CatchUp {
 
     fn has_keeper(&self, links: &Links) -> bool {
         links.has_keeper_answered(self.subject(), self.since)
+    }
+
+    /// Rule 4 of the contract: whether the ticket marks a keeper, and no keeper has answered. A write and the flag `replayed` go on
+    /// without one, since neither says that something is absent.
+    fn lacks_expected_keeper(&self, sources: &Sources<'_>) -> bool {
+        let is_exempt = matches!(self.scope, Scope::Values(Purpose::Write | Purpose::Replay));
+        sources.needs_keeper && !is_exempt && !self.has_keeper(sources.links)
     }
 
     /// When the newest session published that the sources have dropped, and this node's log has missed. Keepers know more than other members.
@@ -275,7 +284,7 @@ impl CatchUp {
                     && self.is_partial(links);
             let needs_named_keeper = self.scope != Scope::Values(Purpose::Write);
             let lacks_named_answer = || needs_named_keeper && !links.has_required_answer(self.subject(), self.since);
-            if waits_for_keeper || lacks_named_answer() {
+            if waits_for_keeper || lacks_named_answer() || self.lacks_expected_keeper(sources) {
                 return false;
             }
         }

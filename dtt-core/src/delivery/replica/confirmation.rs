@@ -3,7 +3,7 @@
 /// Whose receipts a call waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Quorum {
-    /// A keeper's, or any member's if no keeper can be had.
+    /// A keeper's, or any member's if no keeper can be had and the ticket marks none.
     Any,
     /// That of a keeper in `delivery.keepers`. Without that option, the same as `Any`.
     Named,
@@ -64,12 +64,17 @@ pub(crate) trait Facts {
     /// Whether a reachable keeper would take it, or one may turn up.
     fn may_be_stored(&self) -> bool;
 
+    /// Whether this node is no keeper, and its ticket marks one.
+    fn needs_keeper(&self) -> bool;
+
+    fn reaches_keeper(&self) -> bool;
+
     fn is_delivered(&self) -> bool;
 
     /// Whether another reachable member would take it.
     fn may_be_delivered(&self) -> bool;
 
-    /// Whether the node reaches nobody, or only leaves.
+    /// Whether the node reaches nobody, or only members that have nothing to confirm with, such as leaves.
     fn is_isolated(&self) -> bool;
 }
 
@@ -87,6 +92,10 @@ pub(crate) fn judge(facts: &impl Facts, quorum: Quorum) -> State {
 
         _ if facts.is_stored() => State::Stored,
         _ if facts.may_be_stored() => State::Pending,
+
+        _ if facts.needs_keeper() && (!facts.reaches_keeper() || facts.awaits_absent_keeper()) => State::Pending,
+        _ if facts.needs_keeper() => State::Stranded,
+
         _ if facts.is_delivered() => State::Delivered,
         _ if facts.is_isolated() || facts.may_be_delivered() || facts.awaits_absent_keeper() => State::Pending,
         _ => State::Stranded,

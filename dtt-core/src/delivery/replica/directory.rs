@@ -3,7 +3,7 @@
 //! It has the signed advertisements with the highest versions, so merging ends and a quiet swarm sends nothing. A member that cannot
 //! reach a listed keeper marks the entry as suspected. That tells displaced keepers when they are needed again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
 
@@ -34,6 +34,8 @@ pub(super) struct Directory {
     marked_at: BTreeMap<PeerId, Millis>,
     /// Discovery's contacts. They include keepers without an entry.
     pub(super) contacts: Vec<Contact>,
+    /// The keepers that this node's tickets mark.
+    pub(super) marked: BTreeSet<PeerId>,
     /// This node's address, as it advertises it.
     pub(super) address: Vec<u8>,
 }
@@ -61,7 +63,15 @@ enum OwnDial {
 
 impl Directory {
     pub(super) fn new(topic: TopicId, key: SigningKey) -> Self {
-        Self { topic, key, entries: Vec::new(), marked_at: BTreeMap::new(), contacts: Vec::new(), address: Vec::new() }
+        Self {
+            topic,
+            key,
+            entries: Vec::new(),
+            marked_at: BTreeMap::new(),
+            contacts: Vec::new(),
+            marked: BTreeSet::new(),
+            address: Vec::new(),
+        }
     }
 
     pub(super) fn entries(&self) -> &[Entry] {

@@ -9,6 +9,7 @@ mod eviction;
 mod forgotten;
 mod full_disk;
 mod haves;
+mod relaying;
 mod releasing;
 mod reunion;
 
@@ -100,6 +101,10 @@ pub(super) struct Index {
     pub(super) window: Window,
     pub(super) phase: Phase,
     pub(super) interest: Interest,
+    /// False until the program subscribes: see `index/relaying.rs`.
+    pub(super) has_subscriber: bool,
+    /// Set when the topic sends its last Haves. A message that is delivered later could not be acknowledged.
+    pub(super) is_closing: bool,
     /// The sessions that are unsettled, or of which a peer may offer something.
     pub(super) active: BTreeSet<SessionId>,
     /// The active sessions that have changed since the scheduler last looked at them.
@@ -162,6 +167,8 @@ impl Index {
             },
             phase: Phase::Joining,
             interest: Interest::AllMessages,
+            has_subscriber: true,
+            is_closing: false,
             active: BTreeSet::new(),
             dirty: ByStart::default(),
             changed: BTreeSet::new(),

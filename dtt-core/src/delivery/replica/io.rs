@@ -131,6 +131,8 @@ pub(crate) struct LinkView {
     pub(crate) may_find_keeper: bool,
     /// Whether the node reaches nobody, or only leaves.
     pub(crate) is_isolated: bool,
+    /// Whether this node is no keeper, and its ticket marks one.
+    pub(crate) needs_keeper: bool,
     pub(crate) replayed: Replayed,
     /// The option `delivery.keepers`. It is empty if it names this node.
     pub(crate) named_keepers: Vec<PeerId>,
@@ -146,7 +148,7 @@ pub(crate) struct OpenLink {
     /// Whether the peer is a keeper that counts toward a confirmation by several keepers.
     pub(crate) has_separate_log: bool,
     pub(crate) kind: NeighborKind,
-    /// Whether the peer is no neighbor, and is in the directory of keepers or in `delivery.keepers`.
+    /// Whether the peer is no neighbor, and is in the directory of keepers, in `delivery.keepers`, or marked in the ticket.
     pub(crate) is_listed: bool,
     /// Whether the peer is no neighbor, and something on this node has lately waited for it.
     pub(crate) is_needed: bool,

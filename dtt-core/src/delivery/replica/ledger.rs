@@ -159,6 +159,8 @@ pub(super) struct Evidence<'a> {
     pub(super) index: &'a Index,
     pub(super) links: &'a Links,
     pub(super) directory: &'a Directory,
+    /// Whether this node is no keeper, and its ticket marks one.
+    pub(super) needs_keeper: bool,
     pub(super) is_searching: bool,
     pub(super) is_paused: bool,
 }
@@ -170,8 +172,11 @@ impl Evidence<'_> {
         self.without_acks(id, open, true)
     }
 
-    /// Those of the numbers that no member has delivered.
+    /// Those of the numbers that no member has delivered. A delivery counts for nothing if the ticket marks a keeper.
     pub(super) fn undelivered(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
+        if self.needs_keeper {
+            return numbers.clone();
+        }
         let open = self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.delivered));
         self.without_acks(id, open, false)
     }
@@ -298,7 +303,8 @@ impl Evidence<'_> {
         }
         let unsettled = open.without(&Ranges::of(0, ack.settled));
         if may_be_in_transit || ack.advanced_at.is_some_and(is_recent) {
-            return !unsettled.is_empty();
+            // A member that reads nothing settles a message before the confirmation of a reader comes back to it.
+            return !unsettled.is_empty() || link.only_relays();
         }
         // The peer waits for these numbers, and this node can still send them. A keeper wants even those that it has not heard of yet.
         let wants_all = link.is_keeper() && !may_refuse;
@@ -378,13 +384,20 @@ impl Facts for Messages<'_> {
         let has_absent_keeper = directory.known(PeerKind::Keeper).any(|keeper| !links.is_reconciled(&keeper));
         // Only a keeper can decline an outbox's message, whether or not the outbox has ever heard of a keeper.
         let is_id_reused = ledger.conflicts.iter().any(|(id, _)| id == self.id);
-        let has_keeper = links.any_active(|link| link.is_keeper() && link.is_reconciled());
-        let awaits_first_keeper = ledger.is_outbox && !has_keeper && !is_id_reused;
+        let awaits_first_keeper = ledger.is_outbox && !links.has_reconciled_keeper() && !is_id_reused;
         has_absent_keeper || awaits_first_keeper || directory.is_ticket_unanswered(links)
     }
 
     fn may_be_stored(&self) -> bool {
         self.evidence.may_find_keeper() || self.evidence.would_take(self.id, &self.unstored, true)
+    }
+
+    fn needs_keeper(&self) -> bool {
+        self.evidence.needs_keeper
+    }
+
+    fn reaches_keeper(&self) -> bool {
+        self.evidence.links.has_reconciled_keeper()
     }
 
     fn is_delivered(&self) -> bool {
@@ -396,7 +409,11 @@ impl Facts for Messages<'_> {
             || self.evidence.would_take(self.id, &self.undelivered(), false)
     }
 
+    /// A member that reads nothing counts only if it has passed on the confirmation of a later message. The reader behind that member
+    /// has then skipped these messages.
     fn is_isolated(&self) -> bool {
-        self.evidence.links.is_isolated()
+        let end = self.undelivered().end();
+        let leads_to_reader = |link: &Link| link.ack(self.id).is_some_and(|ack| ack.confirmed.end() > end);
+        !self.evidence.links.any_active(|link| link.can_acknowledge() && (!link.only_relays() || leads_to_reader(link)))
     }
 }

@@ -10,6 +10,7 @@ mod flow;
 mod keepers;
 mod leaves;
 mod linking;
+mod marks;
 mod newest;
 mod receiving;
 mod routing;
@@ -119,7 +120,6 @@ pub(crate) struct Replica {
     unadvertised: BTreeSet<SessionId>,
 
     is_paused: bool,
-    is_closing: bool,
     /// Whether a member without a log has been seen.
     is_mixed: bool,
     /// Whether this node has a log, and a neighbor that would not pass on all that the log holds or wants.
@@ -236,7 +236,6 @@ impl Replica {
             advertise_at: None,
             unadvertised: BTreeSet::new(),
             is_paused: false,
-            is_closing: false,
             is_mixed: !index.has_log(),
             has_weaker_neighbor: false,
             may_refute: false,
@@ -436,6 +435,7 @@ impl Replica {
         if !self.is_paused {
             self.advertise();
             self.link_to_sources();
+            self.link_to_marked_keepers();
         }
         if self.startup.run(now, &mut self.index, &self.links, self.search.is_running()) {
             self.run_by(now + ms(timers::TICK));
@@ -551,6 +551,7 @@ impl Replica {
             is_keeper: self.is_keeper(),
             has_caught_up_before: self.is_keeper()
                 && self.index.store.log.as_ref().is_some_and(|log| log.has_caught_up_on_values()),
+            needs_keeper: self.needs_keeper(),
             table: self.table,
             reads_values: !matches!(self.replay, Replay::NotBegun),
             relies_on_host: self.keeping_host().is_some(),

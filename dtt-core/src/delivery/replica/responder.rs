@@ -163,7 +163,7 @@ impl Responder {
                 self.send_at = None;
                 self.deferred_until = None;
                 let (update, has_more) = replica.next_update(self.task)?;
-                if let Update::Haves(haves, _) = &update {
+                if let Update::Haves(haves, ..) = &update {
                     self.next_batch = self.next_batch.max(now + timers::HAVE_PACING.delay(haves.len() as u32 - 1));
                 }
                 if has_more {

@@ -98,6 +98,8 @@ pub(super) struct Session {
     pub(super) published_at: Option<Millis>,
 
     pub(super) positions: Positions,
+    /// The messages that have reached a subscriber or a log of another member. Only a member that reads nothing notes them.
+    pub(super) read_elsewhere: Ranges,
     /// The messages that wait for their turn, each with its time of arrival.
     pub(super) waiting: BTreeMap<u64, (Millis, Slot)>,
     /// Whether a peer has said that the session has messages from after the log's start.

@@ -109,7 +109,9 @@ impl Member {
 
     fn claim(&mut self, have: Have) {
         let watch = self.watch;
-        self.apply(|replica| replica.update(watch, false, Update::Haves(vec![have], Default::default())));
+        self.apply(|replica| {
+            replica.update(watch, false, Update::Haves(vec![have], Default::default(), Default::default()))
+        });
     }
 
     fn receive(&mut self, id: SessionId, number: u64, sent_second: u64, arrival: Arrival) {

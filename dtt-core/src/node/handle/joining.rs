@@ -2,11 +2,13 @@
 
 use std::{
     any::Any,
+    collections::BTreeSet,
     path::Path,
     sync::{Arc, atomic::Ordering},
 };
 
 use ed25519_dalek::SigningKey;
+use iroh::EndpointId;
 use tracing::Instrument;
 
 use super::Node;
@@ -152,8 +154,9 @@ impl Node {
             config = config.to_builder().log(config.log().without_saving_limits()).build();
         }
         let deadline = Instant::now() + config.log().lock_wait();
+        let keepers = ticket.map(Ticket::keepers).cloned().unwrap_or_default();
         let topic = loop {
-            match self.open(keys.clone(), name.clone(), config.clone(), &options).await {
+            match self.open(keys.clone(), name.clone(), &keepers, config.clone(), &options).await {
                 Err(error) if error.is_log_locked() && Instant::now() < deadline => {
                     sleep(timers::LOCK_POLL_INTERVAL).await
                 }
@@ -186,11 +189,12 @@ impl Node {
         Ok(topic)
     }
 
-    /// A handle to the topic, which is opened if it is not open.
+    /// A handle to the topic, which is opened if it is not open. `keepers` are those that the ticket marks.
     async fn open(
         &self,
         keys: Arc<dyn Version>,
         name: Option<String>,
+        keepers: &BTreeSet<EndpointId>,
         config: TopicConfig,
         options: &JoinOptions,
     ) -> Result<Topic> {
@@ -216,6 +220,7 @@ impl Node {
         if let Some(topic) = open.find(|topic| topic.keys().same(&*keys)).and_then(|topic| topic.another()) {
             ensure_same_log(&topic, &config)?;
             topic.ensure_reader(&config)?;
+            topic.mark_keepers(keepers);
             return Ok(topic);
         }
         if keys.protocol() == Protocol::V2 && is_open {
@@ -278,6 +283,10 @@ impl Node {
             is_close_timeout_given: inner.config.is_close_timeout_given,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
+        // Before the topic runs, since its first catch-up begins by itself.
+        if let Some(features) = stack.outbound.features() {
+            features.mark_keepers(keepers);
+        }
         let close_timeout = inner.config.close_timeout();
         let while_open = options.held_while_open.clone().map(|object| object as Keep);
         let topic = Topic::start(parts, stack, name, close_timeout, inner.clone(), while_open, (closer, progress));

@@ -136,6 +136,12 @@ impl TopicSync {
     pub(crate) fn report(topics: &[Self], end: SyncEnd) -> SyncReport {
         let mut facts = Vec::new();
         for sync in topics {
+            // The call's result has no text.
+            if end == SyncEnd::TimedOut
+                && let Some(why) = sync.topic.absent_keepers()
+            {
+                tracing::warn!(target: "dtt::topic", "sync has timed out: {why}");
+            }
             let features = sync.topic.inner.outbound.features();
             let has_keeper_answered = features.is_some_and(|features| has_keeper_answered(features, sync.since));
             facts.push(SyncFacts { has_keeper_answered, ..sync.facts });

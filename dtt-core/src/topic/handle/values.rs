@@ -114,7 +114,8 @@ impl Topic {
             true => "values",
             false => "values: this node has no neighbor; local_values returns what the node has, and does not wait",
         };
-        caught_up.unwrap_or(Err(Error::Timeout { what, after: limit }))?;
+        let timed_out = Error::Timeout { what, after: limit };
+        caught_up.unwrap_or_else(|_| Err(self.no_keeper("values", limit, false).unwrap_or(timed_out)))?;
         Ok(values.matching(&filter))
     }
 
@@ -248,7 +249,8 @@ impl Topic {
         } else {
             "this node has the write and goes on spreading it, but too few members have confirmed it"
         };
-        confirmed.unwrap_or(Err(Error::ValueTimeout { what, after: limit, is_written: true, why }))
+        let timed_out = Error::ValueTimeout { what, after: limit, is_written: true, why };
+        confirmed.unwrap_or_else(|_| Err(self.no_keeper(what, limit, true).unwrap_or(timed_out)))
     }
 
     async fn until_writable(&self, limit: Duration) -> Result<()> {

@@ -44,7 +44,7 @@ pub(super) struct Receipt {
     /// The highest ranks that a keeper, and that any member, has acknowledged.
     pub(super) stored: Option<Rank>,
     pub(super) delivered: Option<Rank>,
-    /// Like `delivered`, but a passive member counts too.
+    /// Like `delivered`, but a passive member counts too. If the ticket marks a keeper, only keepers count.
     pub(super) received: Option<Rank>,
     /// Like `stored`, but among `delivery.keepers` if that names any. No `sync` asks for this rank again.
     pub(super) settled: Option<Rank>,
@@ -187,6 +187,14 @@ impl Facts for WriteFacts<'_> {
 
     fn may_be_stored(&self) -> bool {
         self.evidence.view.may_find_keeper || self.evidence.links.values().any(|link| may_store(link, &self.write))
+    }
+
+    fn needs_keeper(&self) -> bool {
+        self.evidence.view.needs_keeper
+    }
+
+    fn reaches_keeper(&self) -> bool {
+        self.evidence.links.values().any(|link| link.has_role(Role::Keeper))
     }
 
     fn is_delivered(&self) -> bool {

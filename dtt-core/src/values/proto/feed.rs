@@ -52,6 +52,8 @@ pub(super) struct Feed {
     declined: BTreeSet<Write>,
     /// Those that the table has, each with the number of the change that has to reach the disk first.
     unacknowledged: VecDeque<(u64, Write)>,
+    /// The highest rank of each key whose acknowledgment waits for another member: see `machine/relaying.rs`.
+    withheld: BTreeMap<KeyHash, Rank>,
     /// The latest writes of a peer that wants receipts. Closing acknowledges them, whether or not the peer's request has arrived.
     latest: VecDeque<Write>,
     /// Whether the watch ends once everything is sent and acknowledged.
@@ -71,6 +73,7 @@ impl Feed {
             awaited: BTreeSet::new(),
             declined: BTreeSet::new(),
             unacknowledged: VecDeque::new(),
+            withheld: BTreeMap::new(),
             latest: VecDeque::new(),
             is_ending: false,
         }
@@ -129,6 +132,30 @@ impl Feed {
     pub(super) fn note_winner(&mut self, (key, rank): Write, serial: u64) {
         let covered = self.awaited.extract_if((key, Rank::LOWEST)..=(key, rank), |_| true);
         self.unacknowledged.extend(covered.map(|write| (serial, write)));
+    }
+
+    /// Holds back the due acknowledgments that meet a condition, and returns their writes.
+    pub(super) fn withhold(&mut self, is_unread: impl Fn(&Write) -> bool) -> Vec<Write> {
+        let writes: Vec<Write> = self.unacknowledged.iter().map(|(_, write)| *write).filter(&is_unread).collect();
+        self.unacknowledged.retain(|(_, write)| !is_unread(write));
+        for (key, rank) in &writes {
+            let highest = self.withheld.entry(*key).or_insert(*rank);
+            *highest = (*rank).max(*highest);
+        }
+        writes
+    }
+
+    pub(super) fn withheld(&self) -> impl Iterator<Item = Write> {
+        self.withheld.iter().map(|(key, rank)| (*key, *rank))
+    }
+
+    /// Makes the withheld acknowledgment of a key due, up to this rank.
+    pub(super) fn release(&mut self, (key, rank): Write, serial: u64) {
+        let Some(highest) = self.withheld.get(&key).copied() else { return };
+        self.unacknowledged.push_back((serial, (key, rank.min(highest))));
+        if rank >= highest {
+            self.withheld.remove(&key);
+        }
     }
 
     /// The table has taken a write of the peer itself.
@@ -194,7 +221,8 @@ impl Feed {
     /// Whether the peer wants nothing now, and does not follow the whole table.
     pub(super) fn is_idle(&self) -> bool {
         let follows_all = self.watch.follows && !self.is_filtered();
-        !self.has_work() && self.awaited.is_empty() && !follows_all && !self.watch.wants_watch
+        let awaits_ack = !self.awaited.is_empty() || !self.withheld.is_empty();
+        !self.has_work() && !awaits_ack && !follows_all && !self.watch.wants_watch
     }
 
     pub(super) fn next_acks(&mut self, durable: u64) -> Option<Update> {

@@ -1,5 +1,6 @@
 //! The machine's state, and the inputs that change its table. The modules below have the inputs of peers and of calls.
 
+mod relaying;
 mod serving;
 mod waiting;
 mod watching;
@@ -90,6 +91,10 @@ pub(crate) struct Machine {
     write_steps: u64,
     /// Whether each write is to be acknowledged even if no call waits for that.
     wants_receipts: bool,
+    /// False until a program without a log reads: see `machine/relaying.rs`.
+    has_reader: bool,
+    /// The highest rank of each key that another member has acknowledged to this node, if this node has no log.
+    read_elsewhere: BTreeMap<KeyHash, Rank>,
     /// The rank and the cost of each key's last record that had no room. Otherwise, each new link would fetch that record again.
     too_large: BTreeMap<KeyHash, (Rank, u64)>,
     /// `values.size`.
@@ -147,6 +152,8 @@ impl Machine {
             receipts: BTreeMap::new(),
             write_steps: 0,
             wants_receipts: false,
+            has_reader: true,
+            read_elsewhere: BTreeMap::new(),
             too_large: BTreeMap::new(),
             limit,
             role,
@@ -183,6 +190,7 @@ impl Machine {
         let result = input(self);
         if self.is_changed {
             self.maintain_links();
+            self.relay_requests();
             self.answer_calls();
             self.report_demand();
             self.links.set_aside(|_, link| link.is_idle());

@@ -2,6 +2,8 @@
 
 #![allow(unreachable_pub, missing_docs)]
 
+use std::collections::BTreeMap;
+
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -11,6 +13,7 @@ use crate::{
         ranges::Ranges,
         reconcile::{self, Item},
         timeline::MAX_MARKS,
+        trailing,
     },
     wire::TopicId,
 };
@@ -121,7 +124,7 @@ pub enum Update {
     Hello(Hello),
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
-    Haves(Vec<Have>, Reply),
+    Haves(Vec<Have>, Reply, #[serde(deserialize_with = "trailing::or_default")] Audience),
     /// New entries of the directory, and the keepers and versions of the entries that have become suspected, and departed.
     Keepers(Vec<Advertisement>, Vec<(PeerId, u64)>, Vec<(PeerId, u64)>),
     /// A round is complete, and what follows are changes. A responder always states its search.
@@ -159,6 +162,34 @@ pub enum Reply {
     Needed,
     /// The sender is a leaf that lacks nothing in these sessions, and retains none of their messages for the receiver.
     Unneeded,
+}
+
+/// Who gets the messages that the sender of some Haves takes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Audience {
+    /// Its program or its log. A node of 0.1.12 states no audience, and counts as having one.
+    #[default]
+    Reader,
+    /// Its program has not subscribed, so its Haves acknowledge only these messages, which have reached another member's audience.
+    Nobody(BTreeMap<SessionId, Ranges>),
+}
+
+impl Audience {
+    /// The messages of a Have that have reached a subscriber or a log.
+    pub(crate) fn read(&self, have: &Have, is_of_keeper: bool) -> Ranges {
+        match self {
+            // A keeper that holds a message and does not confirm it has failed to store the message.
+            Self::Reader if is_of_keeper => have.confirmed.clone(),
+            // A leaf confirms nothing, so only the other fields show what it has got.
+            Self::Reader => have.held.within(&Ranges::of(0, have.settled)).with(&have.confirmed),
+            Self::Nobody(read) => read.get(&have.id).cloned().unwrap_or_default(),
+        }
+    }
+
+    fn is_valid(&self) -> bool {
+        let Self::Nobody(read) = self else { return true };
+        read.values().all(|numbers| numbers.parts() <= MAX_PARTS && is_ordered(numbers))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -240,7 +271,7 @@ pub struct Have {
     pub settled: u64,
     /// What it can send. This may be a superset.
     pub held: Ranges,
-    /// What a keeper has on its disk, or another member has delivered.
+    /// What a keeper has on its disk, or another member has delivered. The [`Audience`] of its frame may narrow that.
     pub confirmed: Ranges,
     /// What a keeper has stored, and has trimmed since.
     pub trimmed: Ranges,
@@ -374,7 +405,7 @@ impl Frame for Update {
         match self {
             Self::Hello(hello) => hello.forgotten.is_none_or(|(.., age)| age <= MAX_AGE),
             Self::Digests(digests) => digests.iter().all(|it| it.first <= it.last),
-            Self::Haves(haves, _) => haves.iter().all(Have::is_valid),
+            Self::Haves(haves, _, audience) => haves.iter().all(Have::is_valid) && audience.is_valid(),
             Self::Keepers(keepers, suspected, departed) => {
                 keepers.len().max(suspected.len()).max(departed.len()) <= MAX_KEEPERS
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)

@@ -33,6 +33,13 @@ impl Model<'_> {
         self.names_keepers(process) && !named.any(|it| self.trace.were_connected(process, it, time.clone()))
     }
 
+    /// If the ticket marks a keeper, the calls "wait for some keeper".
+    pub(super) fn lacks_marked_keeper(&self, process: usize, time: Range<Duration>) -> bool {
+        let mut keepers = self.trace.living(time.clone()).filter(|it| self.member(*it).is_keeper());
+        self.scenario.needs_keeper(self.trace.processes[process].member)
+            && !keepers.any(|it| self.trace.were_connected(process, it, time.clone()))
+    }
+
     /// Whether `sync` may wait for a keeper that is gone, since none of the others has taken a message or has room for a write.
     pub(super) fn may_await_absent_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let trace = self.trace;

@@ -7,6 +7,7 @@ mod closing;
 mod defaults;
 mod facts;
 mod keeping;
+mod marks;
 mod reading;
 mod resuming;
 mod slowness;
@@ -32,6 +33,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
             keeping::trimmed_early(facts, call),
             waiting::delayed(facts, call),
             reading::ignorant(facts, call),
+            marks::answer_without_keeper(facts, call),
         ];
         violations.extend(found.into_iter().flatten().map(|it| format!("{it}: {call:?}")));
     }
@@ -42,6 +44,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     for process in (0..trace.processes.len()).filter(|process| facts.is_member(*process)) {
         violations
             .extend(reading::incomplete_history(facts, process).or_else(|| reading::lost_in_sleep(facts, process)));
+        violations.extend(marks::history_without_keeper(facts, process));
         violations.extend(slowness::false_miss(facts, process));
         violations.extend(closing::unacknowledged(facts, process));
     }

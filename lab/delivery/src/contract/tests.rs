@@ -7,7 +7,7 @@ use dtt_core::{EndpointId, ErrorKind, MessageId, SecretKey, SyncOutcome};
 use crate::{
     disks::{Audit, Contents, Has, Table},
     machine::Contact,
-    scenario::{LimitSource, Log, Member, Plan, Scenario},
+    scenario::{Feature, LimitSource, Log, Member, Plan, Scenario},
     trace::{
         Call, Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Sample, Seen, SyncResult, Trace,
     },
@@ -260,6 +260,24 @@ fn a_filtered_leaf_proves_no_absence_while_a_named_member_is_silent() {
 
     run.scenario.ticket_members = vec![GONE];
     assert_eq!(run.broken_rule(), Some(4));
+}
+
+#[test]
+fn no_member_without_a_log_stands_in_for_a_marked_keeper() {
+    let calls = [OperationKind::Sync, OperationKind::Values, OperationKind::Confirm(reading(), 0)];
+    let mut runs = Vec::from(calls.map(|call| Run::new(&[KEEPER]).calling(call, 1)));
+    let mut with_history = Run::new(&[KEEPER]);
+    with_history.trace.processes[SENSOR].plain.push((seconds(30), Seen::HistoryEnd));
+    runs.push(with_history);
+
+    for mut run in runs {
+        run.scenario.features.insert(Feature::MarkedKeepers);
+        assert_eq!(run.broken_rule(), None);
+        run.scenario.members[KEEPER].log = None;
+        assert_eq!(run.broken_rule(), Some(4));
+        run.scenario.features.clear();
+        assert_eq!(run.broken_rule(), None);
+    }
 }
 
 #[test]

@@ -127,7 +127,7 @@ impl Program {
         }
         let has_happened = match &result {
             Ok(()) => Some(true),
-            Err(Error::ValueTimeout { is_written, .. }) => Some(*is_written),
+            Err(Error::ValueTimeout { is_written, .. } | Error::NoKeeper { is_written, .. }) => Some(*is_written),
             Err(Error::TableFull(_)) => Some(false),
             // A writer may learn of its removal while it waits for keepers.
             Err(error) if error.kind() == ErrorKind::Refused => {

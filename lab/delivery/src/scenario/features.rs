@@ -153,12 +153,14 @@ pub(crate) enum Feature {
     PassingReaders,
     /// A reader's log is smaller than the history that it asks for.
     LongHistory,
+    /// The ticket marks the keepers that it names.
+    MarkedKeepers,
 }
 
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 89] = [
+const PERCENTAGES: [(Feature, u32); 90] = [
     (Fleets, 6),
     (NoLogs, 20),
     (OnlyLogs, 30),
@@ -244,6 +246,7 @@ const PERCENTAGES: [(Feature, u32); 89] = [
     (AbsentKeepers, 40),
     (PassingReaders, 25),
     (LongHistory, 10),
+    (MarkedKeepers, 50),
     (Commits, 12),
     (SmallDefaults, 12),
     (SavedLimits, 10),
@@ -283,7 +286,7 @@ impl Feature {
             drawn.retain(|feature| !feature.concerns_access());
         }
         if !drawn.contains(&Fleets) {
-            drawn.retain(|feature| !feature.concerns_fleets());
+            drawn.retain(|feature| !feature.concerns_fleets() && *feature != MarkedKeepers);
         }
         if drawn.contains(&Teams) {
             drawn.insert(OnlyLogs);

@@ -97,6 +97,11 @@ impl Scenario {
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
     }
+
+    /// Whether a member is no keeper, and its ticket marks one.
+    pub(crate) fn needs_keeper(&self, member: usize) -> bool {
+        self.has(Feature::MarkedKeepers) && !self.members[member].is_keeper()
+    }
 }
 
 /// What a request asks of its handler, and how long its caller waits.

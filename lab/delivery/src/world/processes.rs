@@ -176,7 +176,10 @@ impl World<'_> {
         }
         let address =
             |who: &usize| EndpointAddr::new(self.machines[*who].key.public()).with_ip_addr(Network::address_of(*who));
-        ticket.with_nodes(self.scenario.ticket_members.iter().map(address)).expect("a ticket has room for them")
+        let nodes: Vec<EndpointAddr> = self.scenario.ticket_members.iter().map(address).collect();
+        let marked: Vec<_> =
+            nodes.iter().map(|node| node.id).filter(|_| self.scenario.has(Feature::MarkedKeepers)).collect();
+        ticket.with_nodes(nodes).expect("a ticket has room for them").with_keepers(marked)
     }
 
     /// A program has ended. If it could not use a file, an operator deletes the file and starts the program again.

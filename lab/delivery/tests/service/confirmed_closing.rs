@@ -1,6 +1,9 @@
 //! Closing a topic without a log: it delivers the newest message and write, or says that it has not.
 
-use dtt_core::{Error, ErrorKind, JoinOptions, Ticket};
+use std::collections::BTreeSet;
+
+use dtt_core::{Error, ErrorKind, Event, JoinOptions, Ticket};
+use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 
 use crate::{machine::lock, script::*, world::*};
@@ -19,7 +22,7 @@ async fn alone(world: &mut World, options: JoinOptions) -> Member {
 async fn fails(closing: impl Future<Output = dtt_core::Result<()>>, expected: &str) -> u128 {
     millis(async {
         let error = closing.await.unwrap_err();
-        assert!(matches!(error, Error::Unacknowledged { what } if what == expected), "{error}");
+        assert!(matches!(error, Error::Unacknowledged { what, .. } if what == expected), "{error}");
         assert_eq!(error.kind(), ErrorKind::Timeout);
     })
     .await
@@ -190,6 +193,8 @@ fn two_members_that_publish_and_close_at_the_same_moment_both_succeed() {
     simulate(async |mut world| {
         let one = world.peer().await.join(&Ticket::random()).await;
         let other = world.peer().await.meet(&one).await;
+        one.begin_reading();
+        other.begin_reading();
         sleep(seconds(5.0)).await;
 
         let finish = async |member: &Member, key| {
@@ -198,6 +203,34 @@ fn two_members_that_publish_and_close_at_the_same_moment_both_succeed() {
             member.try_close(true).await.unwrap();
         };
         tokio::join!(finish(&one, "lamp"), finish(&other, "door"));
+    });
+}
+
+#[test]
+fn a_closing_reader_gets_a_message_only_if_it_acknowledges_that_message() {
+    simulate(async |mut world| {
+        let mut outcomes = BTreeSet::new();
+        for delay in (0..120).step_by(8) {
+            let [reader, author] = world.swarm().await;
+            let events = reader.topic.subscribe();
+            let _own = author.topic.subscribe();
+            post(&author, "earlier").await;
+            sleep(seconds(5.0)).await;
+
+            // The reader's own message keeps it busy for some round trips.
+            post(&reader, "bye").await;
+            let closing = reader.try_close(true);
+            sleep(seconds(f64::from(delay) / 1000.0)).await;
+            post(&author, "last").await;
+            let is_acknowledged = author.try_close(true).await.is_ok();
+            closing.await.unwrap();
+
+            let events: Vec<Event> = events.collect().await;
+            let has_it = events.iter().any(|event| matches!(event, Event::Received(it) if it.content == "last"));
+            assert_eq!(is_acknowledged, has_it, "after {delay} ms");
+            outcomes.insert(has_it);
+        }
+        assert_eq!(outcomes, [false, true].into());
     });
 }
 

@@ -41,6 +41,7 @@ fn a_settled_swarm_opens_no_connection_also_with_presence() {
 fn a_job_takes_one_connection_and_changes_no_neighbors() {
     simulate(async |mut world| {
         let members = world.swarm::<20>().await;
+        members.iter().for_each(Member::begin_reading);
         sleep(seconds(300.0)).await;
         let neighbors = || members.each_ref().map(|member| member.topic.neighbors());
         let before = neighbors();

@@ -238,6 +238,7 @@ fn a_repeated_session_loses_nothing_that_is_published_after_the_join() {
 fn a_delivery_stays_confirmed_after_both_sides_have_restarted() {
     simulate(async |mut world| {
         let ([reader], machine) = (world.swarm().await, Machine::new(&mut world));
+        reader.begin_reading();
         let (phone, ticket) = (machine.meet(&reader).await, reader.invitation());
         post(&phone, "hello").await;
         sleep(seconds(10.0)).await;
@@ -292,11 +293,11 @@ impl Tamper for Inflater {
         use dtt_core::simulation::replication::{Frame, Update};
         const WATCH: u8 = 7;
         let is_update = place.is_response && place.request == Some(WATCH);
-        let Some(Update::Haves(mut haves, _)) = Update::from_bytes(&frame).filter(|_| is_update) else {
+        let Some(Update::Haves(mut haves, ..)) = Update::from_bytes(&frame).filter(|_| is_update) else {
             return vec![frame];
         };
         haves.iter_mut().for_each(|have| have.id.session = u64::MAX);
-        vec![Update::Haves(haves, Default::default()).to_bytes()]
+        vec![Update::Haves(haves, Default::default(), Default::default()).to_bytes()]
     }
 }
 

@@ -227,8 +227,9 @@ pub(crate) async fn post_all(member: &Member, contents: Vec<Vec<u8>>) -> Vec<Mes
     member.call(post).await
 }
 
-/// A process that joins, has one message confirmed, and exits.
+/// A process that joins, has one message confirmed, and exits. Its contact reads from now on.
 pub(crate) async fn run_job(peer: Peer, contact: &Member, number: u32, size: usize) {
+    contact.begin_reading();
     let job = peer.meet_with(contact, with_options(JOB)).await;
     let ids = post_all(&job, numbered(number..number + 1, size)).await;
     assert_eq!(confirm(&job, ids[0], 0).await, Ok(()));

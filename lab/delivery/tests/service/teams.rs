@@ -320,6 +320,7 @@ fn a_member_with_a_larger_max_message_size_keeps_its_neighbor() {
 fn without_a_keeper_a_job_does_not_ask_for_the_receipts_of_its_earlier_runs() {
     simulate(async |mut world| {
         let reader = world.peer().await.join(&Ticket::random()).await;
+        reader.begin_reading();
         let machine = Machine::new(&mut world);
         sleep(seconds(10.0)).await;
 

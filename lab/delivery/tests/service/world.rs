@@ -167,6 +167,11 @@ impl Member {
         self.ticket().with_nodes([self.peer.node.addr()]).unwrap()
     }
 
+    /// Its program subscribes, so the member confirms even without a log. The first subscriber is left to the scenario.
+    pub(crate) fn begin_reading(&self) {
+        drop(self.topic.subscribe_beside());
+    }
+
     /// Begins at once to close the topic, or its whole node.
     pub(crate) fn close(&self, whole_node: bool) -> impl Future<Output = ()> + use<> {
         let closing = self.try_close(whole_node);

@@ -15,11 +15,12 @@ use crate::{
 const ACK_BYTES: u64 = 1 << 20;
 
 impl Index {
-    /// Whether the session's start is known, and the author's earlier sessions are done.
+    /// Whether the session's start is known, and the author's earlier sessions are done. A closing topic releases nothing.
     pub(in crate::delivery::replica) fn may_release(&self, id: &SessionId) -> bool {
         let session = &self.sessions[id];
         let is_start_known = session.is_announced || session.positions.has_emitted() || self.opens_its_author(id);
-        self.phase > Phase::Joining && is_start_known && !self.is_behind_earlier_session(id)
+        let is_open = self.phase > Phase::Joining && !self.is_closing;
+        is_open && is_start_known && !self.is_behind_earlier_session(id)
     }
 
     /// Without a log, the first message of an unknown author has nothing to wait for.

@@ -65,6 +65,8 @@ pub(crate) struct Watch {
     /// Whether it leaves out earlier sessions that lack a keeper's receipt, because the peer was not known to be a keeper.
     pub(crate) omits_receipts: bool,
     pub(crate) acks: BTreeMap<SessionId, Ack>,
+    /// See [`Link::only_relays`]. The peer's Haves state it.
+    pub(crate) only_relays: bool,
     /// The mode that the peer was last sent.
     pub(crate) ack_mode: AckMode,
     pub(crate) upload: Upload,
@@ -431,6 +433,17 @@ impl Link {
     /// Whether the peer is a neighbor that acknowledges nothing.
     pub(crate) fn is_leaf(&self) -> bool {
         self.kind.is_leaf()
+    }
+
+    /// Whether the peer has reconciled, and could acknowledge anything. A peer that is no neighbor may be a leaf.
+    pub(crate) fn can_acknowledge(&self) -> bool {
+        let is_full_neighbor = self.is_neighbor() && !self.is_leaf();
+        self.is_reconciled() && (self.is_keeper() || is_full_neighbor)
+    }
+
+    /// Whether the peer's program reads nothing, so that the peer only passes confirmations on.
+    pub(crate) fn only_relays(&self) -> bool {
+        self.watch().is_some_and(|watch| watch.only_relays)
     }
 
     pub(crate) fn capacity(&self) -> Option<Capacity> {

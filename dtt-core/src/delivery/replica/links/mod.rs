@@ -103,12 +103,13 @@ impl Links {
         stamps.max().map_or(0, |latest_other| latest_other.max(first))
     }
 
-    /// Whether no member has reconciled that could acknowledge anything. A peer that is no neighbor may be a leaf.
+    /// Whether no member has reconciled that could acknowledge anything.
     pub(super) fn is_isolated(&self) -> bool {
-        !self.any_active(|link| {
-            let is_full_neighbor = link.is_neighbor() && !link.is_leaf();
-            link.is_reconciled() && (link.is_keeper() || is_full_neighbor)
-        })
+        !self.any_active(Link::can_acknowledge)
+    }
+
+    pub(super) fn has_reconciled_keeper(&self) -> bool {
+        self.any_active(|link| link.is_keeper() && link.is_reconciled())
     }
 
     /// Whether `delivery.keepers` names a keeper, or names none.

@@ -55,9 +55,9 @@ impl Replica {
         !self.syncs.is_empty()
     }
 
-    /// An outbox and `delivery.keepers` need the keepers' answers even if the node takes no messages.
+    /// An outbox, `delivery.keepers` and a ticket that marks a keeper need the keepers' answers even if the node takes no messages.
     pub(crate) fn syncs_by_catch_up(&self) -> bool {
-        self.takes_messages() || self.index.has_log() || !self.links.required.is_empty()
+        self.takes_messages() || self.index.has_log() || !self.links.required.is_empty() || self.needs_keeper()
     }
 
     /// Whether `sync` needs no further receipt for these messages.
@@ -124,6 +124,7 @@ impl Replica {
             index: &self.index,
             links: &self.links,
             directory: &self.directory,
+            needs_keeper: self.needs_keeper(),
             is_searching: self.search.is_running(),
             is_paused: self.is_paused,
         }

@@ -19,12 +19,18 @@ impl Replica {
         }
     }
 
+    /// The node only passes the confirmations of others on, until [`Replica::begin_reading`].
+    pub(crate) fn await_subscriber(&mut self) {
+        self.index.has_subscriber = false;
+    }
+
     pub(crate) fn takes_messages(&self) -> bool {
         self.index.takes_messages()
     }
 
     /// The program reads messages, so the node takes them for the rest of this run.
     pub(crate) fn begin_reading(&mut self) {
+        self.index.note_subscriber();
         if self.index.interest == Interest::AllMessages {
             return;
         }

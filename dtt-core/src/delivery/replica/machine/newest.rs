@@ -25,14 +25,15 @@ pub(super) struct Newest {
 }
 
 impl Replica {
-    /// The session and the number of the newest message, unless a member has acknowledged it.
+    /// The session and the number of the newest message, unless a member has acknowledged it whose word counts.
     pub(crate) fn unacknowledged_newest(&self) -> Option<(u64, u64)> {
         let id = self.index.own;
         let number = self.newest_number()?;
         let evidence = self.evidence();
         let unstored = evidence.unstored(&id, &Ranges::of(number, number + 1));
         let has_receipt = evidence.undelivered(&id, &unstored).is_empty();
-        (!has_receipt && self.newest.seen != Some((id, number))).then_some((id.session, number))
+        let is_read = self.newest.seen == Some((id, number)) && !self.needs_keeper();
+        (!has_receipt && !is_read).then_some((id.session, number))
     }
 
     /// For how long nothing has happened that could bring the newest message to a member.
@@ -59,16 +60,14 @@ impl Replica {
         Some(self.links.get(peer)?.ack(&self.index.own)?.settled)
     }
 
-    /// Is called before the ledger takes in a Have of the present session.
-    pub(super) fn note_own_have(&mut self, peer: &PeerId, is_keeper: bool, have: &Have) {
+    /// Is called before the ledger takes in a Have of the present session. `read` has what a subscriber or a log has got.
+    pub(super) fn note_own_have(&mut self, peer: &PeerId, have: &Have, read: &Ranges) {
         let Some(number) = self.newest_number() else { return };
         if self.settled_by(peer).is_some_and(|before| before < have.settled) {
             self.newest.active_at = self.now;
         }
 
-        // A keeper that holds a message and does not confirm it has failed to store the message.
-        let has_newest = !is_keeper && have.settled > number && have.held.contains(number);
-        if has_newest && !self.index.conflicts_with(have) && !self.ledger.has_conflict(have.id, *peer) {
+        if read.contains(number) && !self.index.conflicts_with(have) && !self.ledger.has_conflict(have.id, *peer) {
             self.newest.seen = Some((have.id, number));
         }
     }

@@ -125,7 +125,7 @@ impl Replica {
 
     /// Whether a watch goes on once everything is sent.
     pub(crate) fn is_watched_by(&mut self, task: TaskId) -> bool {
-        !self.is_closing && self.watchers.get(task).is_some()
+        !self.index.is_closing && self.watchers.get(task).is_some()
     }
 
     pub(crate) fn remove_watcher(&mut self, task: TaskId) {
@@ -197,7 +197,7 @@ impl Replica {
         self.log_changed();
         self.announce_delivered();
         self.watchers.distribute(&mut self.index);
-        self.is_closing = true;
+        self.index.is_closing = true;
         self.watchers.wake_all();
 
         let recent = self.recent_sessions();

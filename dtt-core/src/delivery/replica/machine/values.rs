@@ -152,15 +152,16 @@ impl Replica {
 
     /// Brings the one view that the values have up to date. Returns whether it has changed.
     pub(crate) fn update_link_view(&mut self, view: &mut LinkView) -> bool {
-        let before = (view.may_find_keeper, view.is_isolated, view.replayed);
+        let before = (view.may_find_keeper, view.is_isolated, view.needs_keeper, view.replayed);
         let evidence = self.evidence();
         let has_untried_keeper = self.directory.others().any(|keeper| self.links.get(&keeper).is_none());
         let can_try_keeper = || has_untried_keeper && !evidence.is_offline();
         view.may_find_keeper = evidence.may_find_keeper() || can_try_keeper();
         view.is_isolated = self.links.is_isolated();
+        view.needs_keeper = self.needs_keeper();
         view.replayed = self.replayed();
         view.named_keepers.clone_from(&self.links.required);
-        let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.replayed);
+        let mut has_changed = before != (view.may_find_keeper, view.is_isolated, view.needs_keeper, view.replayed);
         let deactivated = std::mem::take(&mut self.links.deactivated);
         let newest_keeper = self.links.newest_keeper_met_at();
         for peer in self.links.active_remote().map(|(peer, _)| peer).chain(&deactivated) {
@@ -192,6 +193,7 @@ impl Replica {
     fn open_link(&self, peer: &PeerId, newest_keeper_met_at: Stamp) -> Option<OpenLink> {
         let link = self.links.get(peer)?;
         let is_open = (!link.is_failing() || link.carries_only_values()) && (link.is_neighbor() || !self.is_paused);
+        let is_named = self.links.required.contains(peer) || self.expected_keepers().any(|keeper| keeper == *peer);
         is_open.then(|| OpenLink {
             peer: *peer,
             generation: link.generation(),
@@ -199,8 +201,7 @@ impl Replica {
             is_keeper: link.is_keeper(),
             has_separate_log: link.has_separate_log(newest_keeper_met_at),
             kind: link.kind(),
-            is_listed: !link.is_neighbor()
-                && (self.directory.get(peer).is_some() || self.links.required.contains(peer)),
+            is_listed: !link.is_neighbor() && (self.directory.get(peer).is_some() || is_named),
             is_needed: !link.is_neighbor() && link.is_needed(self.now),
         })
     }

@@ -6,6 +6,7 @@ use super::Replica;
 use crate::{
     base::{
         ids::{PeerId, SessionId},
+        ranges::Ranges,
         timeline::Millis,
     },
     delivery::{
@@ -21,7 +22,7 @@ use crate::{
     },
     discovery::findings::PeerKind,
     gossip::NeighborKind,
-    wire::v2::replication::{Have, Hello, MAX_AUTHORS, SearchStatus, Update, Watch},
+    wire::v2::replication::{Audience, Have, Hello, MAX_AUTHORS, SearchStatus, Update, Watch},
 };
 
 impl Replica {
@@ -60,7 +61,8 @@ impl Replica {
         } else {
             self.index.sessions.range(..)
         };
-        let compared = compared.map(|(id, _)| id).filter(|id| only_authors.is_none() && !needs_receipts(id));
+        let needs_have = |id: &SessionId| needs_receipts(id) || self.index.awaits_reader(self.now, id);
+        let compared = compared.map(|(id, _)| id).filter(|id| only_authors.is_none() && !needs_have(id));
         let summary = watchers::summary(&self.index, has_log, compared);
 
         let since = (self.index.window.since - ms(timers::RELAY_HORIZON)).min(self.index.log_reach());
@@ -116,11 +118,20 @@ impl Replica {
         match update {
             Update::Hello(hello) => self.hello(task, hello),
             Update::Digests(_) => {}
-            Update::Haves(haves, reply) => {
+            Update::Haves(haves, reply, audience) => {
                 self.evict();
-                for have in &haves {
-                    self.take_have(task, is_keeper, have);
-                    self.watchers.note_reply(&task.peer, have, reply, &self.index);
+                if let Some(watch) = self.watched(task).and_then(Link::watch_mut) {
+                    watch.only_relays = audience != Audience::Reader;
+                }
+                for mut have in haves {
+                    let read = audience.read(&have, is_keeper);
+                    have.confirmed = have.confirmed.within(&read);
+                    self.take_have(task, is_keeper, &have, &read);
+                    let is_authors_own_copy = task.peer == have.id.author && audience == Audience::Reader;
+                    if !is_authors_own_copy {
+                        self.index.note_read_elsewhere(&have, read);
+                    }
+                    self.watchers.note_reply(&task.peer, &have, reply, &self.index);
                 }
             }
             Update::Keepers(advertisements, suspected, departed) => {
@@ -206,12 +217,13 @@ impl Replica {
         }
     }
 
-    fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have) {
+    /// `read` has the messages that the Have shows to have reached a subscriber or a log.
+    fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have, read: &Ranges) {
         let now = self.now;
         let id = have.id;
         self.note_settled(&task.peer, id, have.settled);
         if id == self.index.own {
-            self.note_own_have(&task.peer, is_keeper, have);
+            self.note_own_have(&task.peer, have, read);
         }
 
         if id.author == self.index.own.author || self.index.store.has_published(&id) {

@@ -136,7 +136,7 @@ impl Swarm {
 
     pub(super) fn have(&mut self, at: usize, (id, _): MessageId) -> Have {
         let mut haves =
-            self.updates(at).into_iter().flat_map(|it| if let Update::Haves(it, _) = it { it } else { vec![] });
+            self.updates(at).into_iter().flat_map(|it| if let Update::Haves(it, ..) = it { it } else { vec![] });
         haves.find(|have| have.id == id).expect("the member knows the session")
     }
 }

@@ -88,8 +88,8 @@ impl Machine {
     /// One receipt is enough, so one full member is asked. Without any, the leaves are asked that follow the key.
     fn peers_for_receipt(&self, record: &Record) -> Vec<PeerId> {
         let neighbors = self.links.iter().filter(|(_, link)| link.is_neighbor && link.status().is_some());
-        let takes_all =
-            |link: &Link| link.status().is_some_and(|status| status.role != Role::Passive && !status.is_full);
+        let counts = |role: Role| role == Role::Keeper || (role == Role::Member && !self.view.needs_keeper);
+        let takes_all = |link: &Link| link.status().is_some_and(|status| counts(status.role) && !status.is_full);
         if let Some((peer, _)) = neighbors.clone().find(|(_, link)| takes_all(link)) {
             return vec![*peer];
         }
@@ -169,8 +169,14 @@ impl Machine {
             let is_new = link.watch.note_ack(write);
             let is_stored = link.has_stored(&write);
             let is_passive = link.has_role(Role::Passive);
-            let Some(receipt) = self.receipts.get_mut(&key).filter(|_| is_new) else { continue };
-            if receipt.received < Some(rank) {
+            if !is_new {
+                continue;
+            }
+            self.note_read_elsewhere(write);
+
+            let Some(receipt) = self.receipts.get_mut(&key) else { continue };
+            let counts_for_closing = is_stored || !self.view.needs_keeper;
+            if counts_for_closing && receipt.received < Some(rank) {
                 receipt.received = Some(rank);
                 self.write_steps += 1;
             }

@@ -214,6 +214,9 @@ impl Machine {
             link.watch.needs_round = opened_in < stamp;
             self.note_reconciled(handle, opened_in);
         }
+        if has_new_role {
+            self.relay_requests_to(handle.peer);
+        }
     }
 
     fn note_offers(&mut self, handle: Handle, offers: Vec<Write>) {

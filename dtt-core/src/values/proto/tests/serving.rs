@@ -129,7 +129,9 @@ fn a_keeper_acknowledges_only_what_a_flush_has_covered() {
 fn a_member_acknowledges_at_once_and_a_passive_one_never() {
     for (role, expected) in [(MEMBER, &[1][..]), (JOB, &[])] {
         let mut solo = Solo::new(role);
-        let write = solo.write(record("a", 1, 0));
+        let theirs = record("a", 1, 0);
+        let write = theirs.write();
+        solo.receive(None, vec![theirs], Arrival::Pushed);
         let feed = solo.serve(1);
         solo.request(feed, Request::Confirm(vec![write]));
         assert_eq!(solo.0.flush_due(), None);

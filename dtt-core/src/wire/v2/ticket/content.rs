@@ -2,7 +2,9 @@
 //! In version 3, the owner (32) follows the root. In version 4, so does an invitation's token (32).
 //!
 //! A node is its id (32) ‖ number of its addresses (1) ‖ addresses. An address is kind (1) ‖ length (1) ‖ value, with the
-//! kinds of the address extension of records.
+//! kinds of the address extension of records, and one more that marks the node as a keeper.
+
+use std::collections::BTreeSet;
 
 use iroh_base::{EndpointAddr, EndpointId};
 use zeroize::Zeroizing;
@@ -13,6 +15,9 @@ use crate::wire::{AddressHint, hints};
 const ORDINARY: u8 = 2;
 const MANAGED: u8 = 3;
 const INVITATION: u8 = 4;
+
+/// The kind of address that marks a node as a keeper. Readers before 0.2.0 skip it, and no kind of a record is as great.
+const KEEPER: u8 = 128;
 
 /// Version, root, no name, no nodes.
 pub(super) const MIN_BYTES: usize = 1 + 32 + 1 + 1;
@@ -44,10 +49,14 @@ pub(super) fn encode(ticket: &Ticket) -> Zeroizing<Vec<u8>> {
     out.push(ticket.nodes.len() as u8);
     for node in &ticket.nodes {
         out.extend_from_slice(node.id.as_bytes());
-        out.push(node.addrs.len() as u8);
+        let is_keeper = ticket.keepers.contains(&node.id);
+        out.push(node.addrs.len() as u8 + u8::from(is_keeper));
         for (kind, value) in node.addrs.iter().filter_map(value) {
             out.extend_from_slice(&[kind, value.len() as u8]);
             out.extend_from_slice(&value);
+        }
+        if is_keeper {
+            out.extend_from_slice(&[KEEPER, 0]);
         }
     }
     out
@@ -75,15 +84,17 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ticket, TicketError> {
     if count > Ticket::MAX_NODES {
         return Err(TicketError::Content("it names more than 8 nodes"));
     }
-    let nodes = (0..count).map(|_| node(&mut rest)).collect::<Result<_, _>>()?;
+    let mut keepers = BTreeSet::new();
+    let nodes = (0..count).map(|_| node(&mut rest, &mut keepers)).collect::<Result<_, _>>()?;
 
     if !rest.0.is_empty() {
         return Err(TicketError::Content("it has bytes after its nodes"));
     }
-    Ok(Ticket { root, name, nodes, token })
+    Ok(Ticket { root, name, nodes, keepers: BTreeSet::new(), token }.with_keepers(keepers))
 }
 
-fn node(rest: &mut Reader<'_>) -> Result<EndpointAddr, TicketError> {
+/// Adds the node to `keepers` if it is marked.
+fn node(rest: &mut Reader<'_>, keepers: &mut BTreeSet<EndpointId>) -> Result<EndpointAddr, TicketError> {
     let id = EndpointId::from_bytes(rest.array()?)
         .map_err(|_| TicketError::Content("the id of a node is not a valid Ed25519 public key"))?;
     let count = usize::from(rest.byte()?);
@@ -94,6 +105,9 @@ fn node(rest: &mut Reader<'_>) -> Result<EndpointAddr, TicketError> {
     let mut node = EndpointAddr::new(id);
     for _ in 0..count {
         let kind = rest.byte()?;
+        if kind == KEEPER {
+            keepers.insert(id);
+        }
         let length = rest.byte()?;
         let hint = hints::decode_value(kind, rest.bytes(length)?, 0)
             .map_err(|_| TicketError::Content("an address of a node is malformed"))?;
@@ -105,7 +119,7 @@ fn node(rest: &mut Reader<'_>) -> Result<EndpointAddr, TicketError> {
                 let url = url.parse().map_err(|_| TicketError::Content("a relay of a node is not a URL"))?;
                 node.addrs.insert(TransportAddr::Relay(url));
             }
-            // A kind of address that later versions of this library know.
+            // The mark, or a kind of address that later versions of this library know.
             None => {}
         }
     }

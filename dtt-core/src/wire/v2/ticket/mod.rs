@@ -3,7 +3,7 @@
 mod content;
 mod text;
 
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use iroh_base::{EndpointAddr, EndpointId, TransportAddr};
 use zeroize::Zeroizing;
@@ -40,6 +40,8 @@ pub struct Ticket {
     root: Root,
     name: Option<String>,
     nodes: Vec<EndpointAddr>,
+    /// Those of the nodes that are marked as keepers.
+    keepers: BTreeSet<EndpointId>,
     pub(crate) token: Option<Zeroizing<[u8; 32]>>,
 }
 
@@ -60,7 +62,7 @@ impl Ticket {
 
     /// The ticket of a topic whose root is known.
     pub fn new(root: Root) -> Self {
-        Self { root, name: None, nodes: Vec::new(), token: None }
+        Self { root, name: None, nodes: Vec::new(), keepers: BTreeSet::new(), token: None }
     }
 
     /// A ticket of a new topic, with a random root. Nobody can guess it, so this topic needs no secret.
@@ -111,7 +113,7 @@ impl Ticket {
         checked_name(name).is_ok_and(|name| name.is_some())
     }
 
-    /// Gives the ticket nodes to begin with, at most 8.
+    /// Gives the ticket nodes to begin with, at most 8. They replace its earlier nodes, and none is marked as a keeper.
     ///
     /// Of each node, the ticket keeps up to 8 addresses, relays first. It leaves out further ones, and those that have
     /// no form in a ticket: custom transports, and relay URLs of more than 255 bytes.
@@ -121,6 +123,7 @@ impl Ticket {
             return Err(Error::argument("nodes", format!("{} nodes, the limit is {}", nodes.len(), Self::MAX_NODES)));
         }
         self.nodes = nodes;
+        self.keepers.clear();
         // Owner and token take the room of one of the longest addresses.
         if self.owner().is_some()
             && let Some(last) = self.nodes.get_mut(Self::MAX_NODES - 1)
@@ -129,6 +132,22 @@ impl Ticket {
             last.addrs.pop_last();
         }
         Ok(self)
+    }
+
+    /// Marks those of the ticket's nodes as keepers whose ids are given. Other ids are ignored.
+    ///
+    /// A node that joins by such a ticket lets no member without a log stand in for a keeper. So mark only servers that stay. The mark
+    /// takes the place of a node's eighth address.
+    pub fn with_keepers(mut self, keepers: impl IntoIterator<Item = EndpointId>) -> Self {
+        let given: BTreeSet<EndpointId> = keepers.into_iter().collect();
+        self.keepers.clear();
+        for node in self.nodes.iter_mut().filter(|node| given.contains(&node.id)) {
+            self.keepers.insert(node.id);
+            if node.addrs.len() == Self::MAX_ADDRESSES {
+                node.addrs.pop_last();
+            }
+        }
+        self
     }
 
     /// The topic's root.
@@ -144,6 +163,11 @@ impl Ticket {
     /// The nodes to begin with.
     pub fn nodes(&self) -> &[EndpointAddr] {
         &self.nodes
+    }
+
+    /// The ids of the nodes that are marked as keepers, see [`Ticket::with_keepers`].
+    pub fn keepers(&self) -> &BTreeSet<EndpointId> {
+        &self.keepers
     }
 
     /// The ticket as text. It is a secret: show it to people who are to be members, and to nobody else.

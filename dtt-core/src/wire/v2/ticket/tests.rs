@@ -144,6 +144,26 @@ fn a_content_that_no_ticket_has_is_refused_by_its_reason() {
     assert_eq!(with_node(&[2, 9, 1, 0, 2, 6, 1, 2, 3, 4, 0, 5]).unwrap().nodes()[0].addrs.len(), 1, "unknown kinds");
 }
 
+#[test]
+fn a_keepers_mark_is_an_address_of_a_kind_of_its_own() {
+    let marked = ticket().with_keepers([node(2).id, node(3).id]);
+    assert_eq!(*marked.keepers(), [node(2).id].into(), "only a node of the ticket can be marked");
+    assert_eq!(parse(&marked.to_text()).unwrap(), marked);
+    assert!(content::encode(&marked).ends_with(&[&node(2).id.as_bytes()[..], &[1, 128, 0]].concat()));
+    assert!(marked.with_nodes([node(2)]).unwrap().keepers().is_empty());
+
+    let with_value = [&[2][..], &[9; 32], &[0, 1], node(2).id.as_bytes(), &[1, 128, 2, 7, 7]].concat();
+    assert_eq!(*parse(&text_of(&with_value)).unwrap().keepers(), [node(2).id].into());
+}
+
+#[test]
+fn the_mark_takes_the_place_of_the_eighth_address() {
+    let crowded = (0..8).fold(node(1), |node, port| node.with_ip_addr(([1, 2, 3, 4], port).into()));
+    let ticket = Ticket::random().with_nodes([crowded]).unwrap().with_keepers([node(1).id]);
+    assert_eq!(ticket.nodes()[0].addrs.len(), 7);
+    assert_eq!(parse(&ticket.to_text()).unwrap(), ticket);
+}
+
 fn mistyped(result: Result<Ticket, TicketError>) -> bool {
     matches!(result, Err(TicketError::Checksum | TicketError::Length { .. }))
 }

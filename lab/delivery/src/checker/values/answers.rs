@@ -59,6 +59,7 @@ fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
             let neighbors = steady_neighbors(values, process, time.end);
             let keepers = neighbors.iter().filter(|it| is_sound_keeper(values, **it)).count();
             match write.stores.filter(|_| write.has_happened == Some(true)) {
+                Some(0) if model.scenario.needs_keeper(own.member) => keepers > 0,
                 Some(0) => neighbors.iter().any(|it| !model.member(*it).only_publishes),
                 Some(stores) => keepers >= stores,
                 None if model.member(process).log.is_some() => model.trace.was_sound(process, time),
@@ -108,6 +109,7 @@ fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<St
                         && !may_await_ticket_member(values, *process, time.end)
                         && !model.may_await_keeper(*process, time.clone())
                         && !model.lacks_named_keeper(*process, before(time.end, PROGRESS))
+                        && !model.lacks_marked_keeper(*process, before(time.end, PROGRESS))
                 }
                 ErrorKind::Refused => {
                     model.member(*process).values_size.is_none_or(|it| model.largest_table() <= 2 * it)

@@ -137,7 +137,7 @@ fn voided_messages_are_not_offered_and_are_reported_once_until_an_admin_collects
         let offered = most_offered.clone();
         tamper(&keeper.peer, move |place, frame| {
             let is_update = place.request == Some(WATCH) && place.is_response;
-            if let Some(Update::Haves(haves, _)) = Update::from_bytes(frame).filter(|_| is_update) {
+            if let Some(Update::Haves(haves, ..)) = Update::from_bytes(frame).filter(|_| is_update) {
                 let mut most = lock(&offered);
                 *most = haves.iter().map(|have| have.held.count()).fold(*most, u64::max);
             }
@@ -167,9 +167,9 @@ fn a_keeper_sends_voided_messages_to_no_member_that_asks_for_them() {
         tamper(&scene.keeper.peer, move |place, frame| {
             *lock(&count) += usize::from(place.is_response && matches!(place.request, Some(WANT | VOIDED)));
             let is_update = place.request == Some(WATCH) && place.is_response;
-            let Update::Haves(mut haves, _) = Update::from_bytes(frame).filter(|_| is_update)? else { return None };
+            let Update::Haves(mut haves, ..) = Update::from_bytes(frame).filter(|_| is_update)? else { return None };
             haves.iter_mut().for_each(|have| have.held = have.confirmed.clone());
-            Some(Update::Haves(haves, Default::default()).to_bytes())
+            Some(Update::Haves(haves, Default::default(), Default::default()).to_bytes())
         });
         let member = newcomer(&Machine::new(&mut world), &owner).await;
         assert_eq!((stored(&member).await.0.len(), member.topic.stats().messages_refused.scope), (3, 0));
@@ -276,10 +276,10 @@ fn a_keeper_that_offers_voided_messages_is_asked_for_nothing_until_there_is_a_ma
         tamper(&keeper.peer, move |place, frame| {
             *lock(&count) += usize::from(place.request == Some(WANT) && place.is_response);
             let is_update = place.request == Some(WATCH) && place.is_response;
-            let Update::Haves(mut haves, _) = Update::from_bytes(frame).filter(|_| is_update)? else { return None };
+            let Update::Haves(mut haves, ..) = Update::from_bytes(frame).filter(|_| is_update)? else { return None };
             haves.iter_mut().for_each(|have| have.held = have.confirmed.clone());
             haves.retain(|_| place.index <= 3);
-            Some(Update::Haves(haves, Default::default()).to_bytes())
+            Some(Update::Haves(haves, Default::default(), Default::default()).to_bytes())
         });
         machines[0].set_cut_off(true);
         let owner = accept(&machines[0], &keeper.invitation()).await.unwrap();

@@ -106,7 +106,8 @@ fn sync_keeps_its_time_limit_behind_a_write_and_waits_for_no_later_one() {
 fn sync_notices_a_keeper_that_goes_while_it_waits_for_a_write() {
     simulate(async |mut world| {
         let (keeper, author) = keeper_and(&mut world, JoinOptions::default()).await;
-        let _other = world.peer().await.meet(&author).await;
+        let other = world.peer().await.meet(&author).await;
+        other.begin_reading();
         let _write = begin_write(&author, "key", seconds(45.0));
         keeper.kill();
 

@@ -26,6 +26,7 @@ fn a_paused_author_learns_only_after_resuming_that_the_listed_keeper_is_gone() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
         let reader = world.peer().await.meet(&keeper).await;
+        reader.begin_reading();
         sleep(seconds(10.0)).await;
         keeper.kill();
         let author = world.peer().await.meet(&reader).await;
@@ -107,7 +108,8 @@ fn a_confirmation_waits_for_the_disk_of_a_keeper_that_is_in_reach() {
 #[test]
 fn a_delivery_confirms_what_the_only_keeper_declines() {
     simulate(async |mut world| {
-        let [author, _reader] = world.swarm().await;
+        let [author, reader] = world.swarm().await;
+        reader.begin_reading();
         let _keeper = world.peer().await.meet_with(&author, with_options(PICKY_KEEPER)).await;
         let ids = post_all(&author, numbered(0..1, LARGE)).await;
         assert_eq!(confirm(&author, ids[0], 0).await, Ok(()));

@@ -79,7 +79,8 @@ fn beside_a_keeper_each_call_takes_one_round_trip() {
 #[test]
 fn without_a_keeper_a_delivery_is_confirmed_in_one_round_trip() {
     simulate(async |mut world| {
-        let [author, _reader, _other] = world.swarm().await;
+        let [author, reader, _other] = world.swarm().await;
+        reader.begin_reading();
         sleep(seconds(10.0)).await;
         for count in [1, 1, 10, 1] {
             takes("confirm", 1, 0, publish_and_confirm(&author, count, 100, 0)).await;

@@ -54,6 +54,7 @@ fn a_full_table_and_a_full_disk_are_told_apart() {
         let machine = Machine::new(&mut world);
         let keeper = machine.found().await;
         let small = world.peer().await.meet_with(&keeper, with_options("values.size=64KiB")).await;
+        small.begin_reading();
         for key in ["a", "b", "c"] {
             keeper.call(|topic| async move { topic.set(key, vec![0; 60_000]).await.unwrap() }).await;
         }

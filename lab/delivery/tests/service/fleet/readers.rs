@@ -47,10 +47,10 @@ impl Tamper for Filter {
         }
 
         let is_update = place.is_response && place.request == Some(WATCH);
-        if is_update && let Some(Update::Haves(haves, _)) = Update::from_bytes(&frame) {
+        if is_update && let Some(Update::Haves(haves, ..)) = Update::from_bytes(&frame) {
             self.have_frames.fetch_add(1, Relaxed);
             if self.always_needs_reply.load(Relaxed) {
-                return vec![Update::Haves(haves, Reply::Needed).to_bytes()];
+                return vec![Update::Haves(haves, Reply::Needed, Default::default()).to_bytes()];
             }
         }
         vec![frame]

@@ -37,7 +37,7 @@ fn beside_a_keeper_no_other_member_is_asked() {
 fn sent(node: &mut Node, responder: &mut Responder) -> Vec<(u8, Ranges)> {
     let mut sent = Vec::new();
     while let Step::Send(update) = node.input(|replica| responder.next(replica)) {
-        if let Update::Haves(haves, _) = update {
+        if let Update::Haves(haves, ..) = update {
             sent.extend(haves.into_iter().map(|have| (name_of(&have.id.author), have.confirmed)));
         }
     }

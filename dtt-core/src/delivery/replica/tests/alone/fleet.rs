@@ -116,7 +116,7 @@ fn a_watch_of_some_authors_gets_only_their_sessions() {
     node.have(1, offer(session(5), 1, 0));
     let mut sent = Vec::new();
     for frame in node.frames(task) {
-        if let Update::Haves(haves, _) = frame {
+        if let Update::Haves(haves, ..) = frame {
             sent.extend(haves.iter().map(|have| have.id));
         }
     }

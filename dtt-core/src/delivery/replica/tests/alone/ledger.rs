@@ -79,6 +79,7 @@ impl Author {
             index: &self.index,
             links: &self.links,
             directory: &self.directory,
+            needs_keeper: false,
             is_searching: false,
             is_paused: self.is_paused,
         }

@@ -49,7 +49,11 @@ fn the_frames_of_a_watch_that_was_replaced_change_no_link() {
     assert_eq!(node.end_watch(1).until(200).trace_of(&["watch"]), "200 watch 1");
     node.input(|replica| {
         replica.update(old, false, Update::Hello(PLAIN));
-        replica.update(old, false, Update::Haves(vec![offer(session(2), 1, 0)], Default::default()));
+        replica.update(
+            old,
+            false,
+            Update::Haves(vec![offer(session(2), 1, 0)], Default::default(), Default::default()),
+        );
         replica.update(old, false, Update::Synced(None));
         replica.watch_ended(old);
     });

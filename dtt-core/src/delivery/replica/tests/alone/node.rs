@@ -280,7 +280,7 @@ impl Node {
     }
 
     pub(super) fn have(&mut self, name: u8, have: Have) -> &mut Self {
-        self.send(name, Update::Haves(vec![have], Default::default()))
+        self.send(name, Update::Haves(vec![have], Default::default(), Default::default()))
     }
 
     /// Peer 1 lists these keepers.
@@ -387,7 +387,7 @@ impl Node {
     }
 
     pub(super) fn haves(&mut self, task: TaskId) -> Vec<Have> {
-        self.frames(task).into_iter().flat_map(|it| if let Update::Haves(it, _) = it { it } else { vec![] }).collect()
+        self.frames(task).into_iter().flat_map(|it| if let Update::Haves(it, ..) = it { it } else { vec![] }).collect()
     }
 }
 

@@ -72,10 +72,13 @@ fn two_indexes_have_the_same_digest_if_they_know_and_lack_the_same() {
 #[test]
 fn a_frame_has_at_most_40_haves() {
     let mut node = Node::plain();
-    node.send(1, Update::Haves((0..41).map(|number| claim(job(number), 1, 0)).collect(), Default::default()));
+    node.send(
+        1,
+        Update::Haves((0..41).map(|number| claim(job(number), 1, 0)).collect(), Default::default(), Default::default()),
+    );
     let (task, ..) = node.serve(9, &watch());
     for expected in [(40, true), (1, false)] {
-        let Some((Update::Haves(haves, _), has_more)) = node.replica.next_update(task) else { panic!("no Haves") };
+        let Some((Update::Haves(haves, ..), has_more)) = node.replica.next_update(task) else { panic!("no Haves") };
         assert_eq!((haves.len(), has_more), expected);
     }
 }

@@ -24,7 +24,7 @@ fn a_void_message_is_left_out_of_the_offers_until_it_counts_again() {
 }
 
 fn held_of(update: Update) -> Ranges {
-    let Update::Haves(haves, _) = update else { panic!("{update:?}") };
+    let Update::Haves(haves, ..) = update else { panic!("{update:?}") };
     haves[0].held.clone()
 }
 

@@ -120,7 +120,14 @@ fn a_gap_waits_while_the_haves_of_a_peer_are_not_read() {
     let mut node = Node::plain();
     node.have(1, claim(session(2), 1, 0)).until(1000).reconcile(2, PLAIN);
     node.meet(3, PLAIN).have(3, offer(session(2), 1, 0)).until(8000);
-    node.send(1, Update::Haves((0..2047).map(|number| offer(job(number), 1, 0)).collect(), Default::default()));
+    node.send(
+        1,
+        Update::Haves(
+            (0..2047).map(|number| offer(job(number), 1, 0)).collect(),
+            Default::default(),
+            Default::default(),
+        ),
+    );
     assert!(node.replica.takes_haves(&peer(1)));
     node.have(1, offer(job(2047), 1, 0)).end_want(3, WantEnd::Complete).reconcile(2, PLAIN);
     assert_eq!([1, 3, 9].map(|name| node.replica.takes_haves(&peer(name))), [false, true, true]);
@@ -288,7 +295,8 @@ fn one_want_has_at_most_128_sessions_and_256_ranges() {
     for (sessions, parts, expected) in [(129, 1, [(128, 128), (1, 1)]), (5, 60, [(5, 256), (1, 44)])] {
         let mut node = Node::plain();
         let have = |number| Have { held: evens(parts), ..offer(job(number), 2 * parts, 0) };
-        node.send(1, Update::Haves((0..sessions).map(have).collect(), Default::default())).until(300);
+        node.send(1, Update::Haves((0..sessions).map(have).collect(), Default::default(), Default::default()))
+            .until(300);
         for (sessions, ranges) in expected {
             let wanted = &node.want(1).1;
             assert_eq!((wanted.len(), wanted.values().map(Ranges::parts).sum::<usize>()), (sessions, ranges));
