@@ -55,6 +55,9 @@ class LossyTopic:
     def _native(self) -> LossyTopic:
         return self
 
+    def absent_keepers(self) -> None:
+        pass
+
     def confirm(self, _author: dtt.NodeId, _session: int, number: int, _stores: int, _timeout: float) -> Any:
         def result() -> None:
             if self.sent[number] in self.lost:

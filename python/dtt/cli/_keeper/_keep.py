@@ -277,6 +277,10 @@ class Keeper:
             )
             if self._options.command == "keep":
                 self._record_contacts(topic)
+                if not self.node.config.topics.delivery.publish_only:
+                    # A topic closes at once if it has removed this key. The health check reports that.
+                    with contextlib.suppress(dtt.ClosedError):
+                        topic._native.mark_as_keeper()
             if not self._has_saved_limits:
                 self._limits.save(topic)
                 self._has_saved_limits = True

@@ -84,6 +84,8 @@ class Outcome:
     dropped: int = 0
     """How many unconfirmed lines the log no longer has."""
     hint: str | None = None
+    why_no_keeper: str = ""
+    """The end of an error's text if the ticket marks a keeper, and none can be reached."""
 
 
 def verdict(outcomes: list[Outcome], options: argparse.Namespace) -> str | None:
@@ -92,13 +94,15 @@ def verdict(outcomes: list[Outcome], options: argparse.Namespace) -> str | None:
     if line is None:
         return None
     who = f"too few members with a log (--stores {options.stores}) have" if options.stores else "no member has"
+    if outcomes[-1].why_no_keeper and not options.stores:
+        who = "no keeper has"
     what = f"line {line} of {outcomes[-1].sent}" if options.lines else "it"
     problem = f"sent, but {who} confirmed {what} within {options.wait:g} s (--wait)"
     if options.lines:
         problem += "; all lines before it are confirmed"
     if dropped := sum(outcome.dropped for outcome in outcomes):
         problem += f"; the log has dropped {dropped} unconfirmed (log.size, log.keep)"
-    return problem
+    return problem + outcomes[-1].why_no_keeper
 
 
 @dataclass(frozen=True)
@@ -126,7 +130,10 @@ class Publish(Job):
                 outcome = sender.send(host)
 
             if outcome.unconfirmed is not None or outcome.hint is not None:
-                sender.tell_backlog(turns.share(math.inf))
+                last = turns.share(math.inf)
+                sender.tell_backlog(last)
+                if last is not None:
+                    outcome = dataclasses.replace(outcome, why_no_keeper=_job.why_no_keeper(last.topic))
             if host.is_keeper:
                 host.topic.flush()
             return dataclasses.asdict(outcome)
@@ -191,7 +198,7 @@ class _Sender:
             return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
         self.use(host := turn())
         if job.wait and host is not None and (why := _job.why_alone(host.topic)):
-            self._console.tell(f"no member was reached{why}")
+            self._console.tell(f"no {'keeper' if host.topic.is_joined else 'member'} was reached{why}")
         if job.stores:
             return Outcome(self._sent(), self._first_unconfirmed())
         if dropped := self._receipts.missing_from_log(turns.acquire().topic, start):

@@ -20,7 +20,7 @@ from dtt.cli._scripts._selection import Omitted, Selection
 from dtt.cli._shared import _content, _history, _job, _notices, _session, _signals, _since, _streams
 from dtt.cli._shared._exit import MISSING, NOBODY, Failed
 
-#: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
+#: How long --until-caught-up stays without a neighbor, or the ticket's keeper, unless --wait is given, in seconds.
 NEIGHBOR_TIMEOUT = 30
 #: How long --history looks for a neighbor before it settles for what the log has, in seconds.
 OFFLINE_TIMEOUT = 5
@@ -237,7 +237,8 @@ def _print(
 
 def _check_idle(topic: blocking.Topic, options: argparse.Namespace, seconds: float) -> None:
     if options.wait is None:
-        if options.until_caught_up and seconds >= NEIGHBOR_TIMEOUT and not topic.is_joined:
+        is_overdue = options.until_caught_up and seconds >= NEIGHBOR_TIMEOUT
+        if is_overdue and (not topic.is_joined or _job.why_no_keeper(topic)):
             raise Failed(
                 NOBODY, f"nobody is there to catch up with after {NEIGHBOR_TIMEOUT} s (--wait){_job.why_alone(topic)}"
             )

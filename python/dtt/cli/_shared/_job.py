@@ -75,16 +75,22 @@ class Host:
 
     def nobody(self, error: dtt.TimeoutError) -> Failed:
         """The failure for a wait for a neighbor that has timed out."""
-        return Failed(NOBODY, f"nobody is there (--wait): {error}")
+        return Failed(NOBODY, f"nobody is there (--wait): {error}{why_no_keeper(self.topic)}")
 
 
 def why_alone(topic: blocking.Topic) -> str:
-    """The end of an error's text: the engine's reason why the topic has no neighbor, or nothing if it has one."""
+    """The end of an error's text: the engine's reasons why the topic has no keeper or no neighbor, or nothing."""
     try:
         topic.joined(0)
     except dtt.TimeoutError as error:
-        return f": {str(error).partition(': ')[2]}"
-    return ""
+        return f": {str(error).partition(': ')[2]}{why_no_keeper(topic)}"
+    return why_no_keeper(topic)
+
+
+def why_no_keeper(topic: blocking.Topic) -> str:
+    """The end of an error's text if the ticket marks a keeper and none can be reached, and otherwise nothing."""
+    why = topic._native.absent_keepers()
+    return "" if why is None else f"; {why}"
 
 
 class Turns(Protocol):
