@@ -1358,6 +1358,7 @@ dtt_status_t dtt_topic_post(dtt_topic_t *topic,
 // dialed. If the topic may have no keeper, pass 0: the call then waits for one keeper or, if no responding keeper would
 // accept the message, for a member without a log to deliver it. By default, such a member gets no message from more
 // than 3 s before its join. Leaves confirm nothing.
+// Such a member counts only if a subscriber has got the message, and never if the ticket marks a keeper.
 //
 // `timeout_ms` may be DTT_FOREVER. To wait for all of this node's new messages, use dtt_node_sync_report.
 //

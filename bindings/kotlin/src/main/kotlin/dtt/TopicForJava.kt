@@ -60,6 +60,7 @@ public sealed class TopicForJava {
      * once that many are connected and have stored the message. If the topic may have no keeper, pass 0: the call then
      * waits for one keeper or, if no responding keeper would accept the message, for a member without a log to deliver
      * it. By default, such a member gets no message from more than 3 s before its join.
+     * Such a member counts only if a subscriber has got the message, and never if the ticket marks a keeper.
      *
      * The default [limit] is 30 s. To wait for all of this node's new messages, use [Node.syncReport]. See
      * [Topic.confirm] for the details.
