@@ -88,7 +88,7 @@ type TopicStats struct {
 	Repaired uint64
 	// Messages replayed from before this node joined: see `delivery.history` and `delivery.history_age`.
 	Replayed uint64
-	// Messages that could not be recovered from any member.
+	// Messages that could not be recovered from any member. One that still comes no longer counts.
 	Missed uint64
 	// Messages currently waiting for an earlier message, a payload or the history.
 	HeldBack uint64

@@ -77,7 +77,7 @@ export interface TopicStats {
   repaired: number;
   /** Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`. */
   replayed: number;
-  /** Messages that could not be recovered from any member. */
+  /** Messages that could not be recovered from any member. One that still comes no longer counts. */
   missed: number;
   /** Messages currently waiting for an earlier message, a payload or the history. */
   heldBack: number;

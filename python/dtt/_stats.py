@@ -102,7 +102,7 @@ class TopicStats:
     replayed: int = 0
     """Messages replayed from before this node joined: see ``delivery.history`` and ``delivery.history_age``."""
     missed: int = 0
-    """Messages that could not be recovered from any member."""
+    """Messages that could not be recovered from any member. One that still comes no longer counts."""
     held_back: int = 0
     """Messages currently waiting for an earlier message, a payload or the history."""
     log_bytes: int = 0

@@ -128,7 +128,7 @@ def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
     for name, content in files.items():
         (tmp_path / name).write_text(content)
     rules = files["dtt.rules.yml"]
-    up, healthy, damaged, missed = "up", "dtt_healthy", "dtt_topic_stored_damaged_total", "dtt_topic_missed_total"
+    up, healthy, damaged, missed = "up", "dtt_healthy", "dtt_topic_stored_damaged_total", "dtt_topic_missed"
     backup = "node_systemd_unit_state"
     labels = {backup: '{job="dtt",name="dtt-backup.service",state="failed"}'}
     # The values for each minute. test_cli_keeper.py shows that each trouble sets these metrics.
@@ -140,6 +140,7 @@ def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
         ({up: "1x10", damaged: "0 0 1x8"}, "LogIsDamaged"),
         ({up: "1x10", damaged: "1x10"}, "LogIsDamaged"),
         ({up: "1x10", missed: "0 0 1x8"}, "KeeperMissesMessages"),
+        ({up: "1x10", missed: "0 56 20 0x7"}, None),
         ({backup: "0x10"}, None),
         ({backup: "0 1x9"}, "BackupFailed"),
     ]

@@ -140,7 +140,7 @@ def test_a_keeper_whose_options_refuse_messages_shows_it(shell: Shell, tmp_path:
     _, address = keep(shell, tmp_path / "k", shell.ticket_file)
     topic.joined(PATIENCE)
     topic.broadcast(bytes(2 << 20))
-    metric = 'dtt_topic_missed_total{topic="our.ticket"} 1.0'
+    metric = 'dtt_topic_missed{topic="our.ticket"} 1.0'
     eventually(lambda: metric in get(address, "/metrics")[1], "the message is too large for the keeper")
     assert b"missed messages: 1" in shell.run("status", "--dir", tmp_path / "k")[1]
 

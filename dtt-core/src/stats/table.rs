@@ -56,7 +56,7 @@ statistics! {
         repaired: u64 = 32;
         /// Messages replayed from before this node joined: see `delivery.history` and `delivery.history_age`.
         replayed: u64 = 33;
-        /// Messages that could not be recovered from any member.
+        /// Messages that could not be recovered from any member. One that still comes no longer counts.
         missed: u64 = 34;
         /// Messages currently waiting for an earlier message, a payload or the history.
         held_back: u64 = 35;

@@ -74,7 +74,7 @@ pub enum dtt_topic_stat_t {
     DTT_STAT_REPAIRED = 32,
     /// Messages replayed from before this node joined: see delivery.history and delivery.history_age.
     DTT_STAT_REPLAYED = 33,
-    /// Messages that could not be recovered from any member.
+    /// Messages that could not be recovered from any member. One that still comes no longer counts.
     DTT_STAT_MISSED = 34,
     /// Messages currently waiting for an earlier message, a payload or the history.
     DTT_STAT_HELD_BACK = 35,

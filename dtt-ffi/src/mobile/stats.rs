@@ -190,7 +190,7 @@ pub struct TopicStats {
     /// Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`.
     #[uniffi(default = 0)]
     pub replayed: u64,
-    /// Messages that could not be recovered from any member.
+    /// Messages that could not be recovered from any member. One that still comes no longer counts.
     #[uniffi(default = 0)]
     pub missed: u64,
     /// Messages currently waiting for an earlier message, a payload or the history.

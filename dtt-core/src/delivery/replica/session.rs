@@ -110,6 +110,10 @@ pub(super) struct Session {
     pub(super) unlogged_from: Option<u64>,
     /// Whether a peer has offered missing messages, and has then neither sent them nor withdrawn the offer.
     pub(super) has_broken_offer: bool,
+    /// When its author was last known to be uploading: its link to this node ended, or a keeper that awaits the rest was ahead.
+    pub(super) contact_at: Option<Millis>,
+    /// The reported messages that still count in the statistic `missed`.
+    pub(super) counted_as_missed: Ranges,
     /// Messages to neighbors have numbers of their own.
     pub(super) next_direct: u64,
 

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     machine::WINDOW,
     scenario::Step,
-    trace::{Operation, OperationKind, Outcome},
+    trace::{Operation, OperationKind, Outcome, Sample},
     world::AUTHOR_WAIT,
 };
 
@@ -170,7 +170,7 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
         trace.living(time.clone()).filter(is_author).any(|it| model.asks(process, it, id, time.clone()));
     let have_logs = model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some();
     if have_logs && !reaches_author && !model.is_unordered(process) {
-        return AUTHOR_WAIT;
+        return AUTHOR_WAIT + contact_before_wait(model, process, id, came);
     }
     let is_unobtainable = |(earlier, _): &(&MessageId, _)| {
         subscriber.accounted_at(earlier).is_none_or(|at| at > time.start)
@@ -183,6 +183,20 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
         Some(..=INLINE) => DeliveryConfig::default().gap_wait(),
         Some(_) => PAYLOAD_WAIT,
     }
+}
+
+/// results.md: the node waits two minutes from "the last contact with the author". Returns for how long that contact has gone on after the
+/// publication, if it has ended within those two minutes.
+fn contact_before_wait(model: &Model<'_>, process: usize, id: &MessageId, came: Duration) -> Duration {
+    let trace = model.trace;
+    let published = &trace.published[id];
+    // An outbox also uploads what it has published under an earlier key.
+    let machine = trace.processes[published.process].member;
+    let authors = Vec::from_iter((0..trace.processes.len()).filter(|it| trace.processes[*it].member == machine));
+    let has_contact = |sample: &&Sample| authors.iter().any(|author| sample.are_connected(process, *author));
+
+    let last = trace.during(before(came, PROGRESS + AUTHOR_WAIT)).iter().rfind(has_contact);
+    last.filter(|sample| sample.at + PROGRESS < came).map_or(Duration::ZERO, |it| it.at.saturating_sub(published.at))
 }
 
 /// Whatever a faulty member claims, what passes between correct neighbors is delivered.

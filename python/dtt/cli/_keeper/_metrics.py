@@ -39,7 +39,7 @@ except ImportError:
 #: The counts that can fall. All other counts are counters, and times are gauges.
 GAUGES = frozenset(
     "held_back log_bytes payload_bytes_come payload_bytes_expected neighbors subscribers queue_depth stored_bytes "
-    "store_failing value_keys value_bytes unconfirmed_messages unconfirmed_bytes "
+    "store_failing value_keys value_bytes unconfirmed_messages unconfirmed_bytes missed "
     "topics known_addresses routing_table".split()
 )
 

@@ -74,7 +74,7 @@ impl Index {
         session.positions.prove(stored);
         session.last = session.last.max(annex.last);
         session.active_at = now;
-        if id.author == self.own.author {
+        if id.author == self.own.author || self.store.has_published(&id) {
             session.author_has_log.get_or_insert(true);
         }
         self.advance(now, id);
@@ -108,6 +108,11 @@ impl Index {
         let is_correction = merge(session, now, have);
         if end >= known_end {
             session.is_undated = false;
+        }
+        // Such a keeper may have just heard from the author. Only one that is ahead counts, or two keepers would wait for each other.
+        let is_ahead = end > known_end || have.settled > session.positions.settled();
+        if is_from_keeper && is_ahead && have.settled < end {
+            session.contact_at = Some(now);
         }
 
         let mut may_lose_messages =
@@ -190,6 +195,13 @@ impl Index {
         session.has_broken_offer = true;
         session.positions.reopen_claims();
         self.advance(now, id);
+    }
+
+    /// The link to a session's author has ended during an upload.
+    pub(in crate::delivery::replica) fn note_contact(&mut self, now: Millis, id: &SessionId) {
+        if let Some(session) = self.sessions.get_mut(id) {
+            session.contact_at = Some(now);
+        }
     }
 
     /// Makes the messages from `first` on a part of the history that live subscribers get.

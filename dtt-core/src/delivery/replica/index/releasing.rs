@@ -13,6 +13,8 @@ use crate::{
 
 /// Haves go out at once after so many delivered bytes, since they open the windows of fast publishers.
 const ACK_BYTES: u64 = 1 << 20;
+/// A session remembers so many reported gaps. A message of an older gap counts as missed even if it still comes.
+const MAX_COUNTED_GAPS: usize = 1024;
 
 impl Index {
     /// Whether the session's start is known, and the author's earlier sessions are done. A closing topic releases nothing.
@@ -173,7 +175,11 @@ impl Index {
         let only_forwards = self.only_forwards();
         let Some(session) = self.sessions.get_mut(&id) else { return };
         message.replayed = number < session.replay_end(&self.window);
-        if let Some(log) = self.store.log.as_ref().filter(|_| !only_forwards && !self.skips_log) {
+        let log = self.store.log.as_ref().filter(|_| !only_forwards && !self.skips_log);
+        if (is_live || log.is_some()) && session.counted_as_missed.remove(number) {
+            self.missed = self.missed.saturating_sub(1);
+        }
+        if let Some(log) = log {
             let age = now - session.timeline.time_of(number).unwrap_or(now);
             log.append_message(Stored::new(&message.envelope, &message.content, message.replayed), age);
             self.appended.insert(id);
@@ -250,6 +256,7 @@ impl Index {
             return;
         }
 
+        session.counted_as_missed = session.counted_as_missed.with(&reported).newest(MAX_COUNTED_GAPS);
         for gap in reported.iter().filter_map(|(first, end)| Gap::new(&id, first, end)) {
             self.missed = self.missed.saturating_add(gap.count);
             self.outputs.push_back(Output::Gap(gap));

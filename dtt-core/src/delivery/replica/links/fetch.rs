@@ -45,6 +45,8 @@ pub(crate) struct Offer {
     pub(crate) failed: Ranges,
     /// The numbers that the peer's log has trimmed or declined. Only its memory can have them.
     pub(crate) unlogged: Ranges,
+    /// Whether the peer has published the session, under its present node id or an earlier one.
+    pub(crate) is_own: bool,
 }
 
 #[derive(Debug)]
@@ -70,7 +72,7 @@ impl Fetch {
     }
 
     /// Replaces the peer's offer of a session.
-    pub(crate) fn take_offer(&mut self, have: &Have) {
+    pub(crate) fn take_offer(&mut self, have: &Have, is_own: bool) {
         let offer = self.offers.entry(have.id).or_default();
         let newly_held = have.held.without(&offer.held);
         // The field `held` may be a superset, so the peer may have offered messages for which it was still waiting.
@@ -80,6 +82,7 @@ impl Fetch {
         offer.failed = offer.failed.without(&newly_held).without(&newly_settled);
         offer.held = have.held.clone();
         offer.settled = have.settled;
+        offer.is_own = is_own;
         offer.unlogged = have.trimmed.with(&have.declined);
         if has_filled_hole {
             self.allow_another_try();

@@ -543,6 +543,11 @@ impl Link {
         (is_useful && self.fetch.is_credible()).then_some(*route)
     }
 
+    /// Whether the peer has published this session, and has said that it holds any of these numbers.
+    pub(crate) fn is_uploading(&self, id: &SessionId, numbers: &Ranges) -> bool {
+        self.fetch.offers.get(id).is_some_and(|offer| offer.is_own) && self.has_promised(id, numbers)
+    }
+
     /// Whether the peer has said that it holds any of these numbers, and has not taken that back.
     pub(crate) fn has_promised(&self, id: &SessionId, numbers: &Ranges) -> bool {
         !self.offered(id, numbers).is_empty()

@@ -2,10 +2,7 @@
 
 use super::Replica;
 use crate::{
-    base::{
-        ids::{PeerId, SessionId},
-        probe,
-    },
+    base::{ids::PeerId, probe},
     delivery::{
         replica::{
             catch_up::CatchUp,
@@ -174,8 +171,16 @@ impl Replica {
     fn drop_offers(&mut self, peer: PeerId) {
         self.index.backlog.set_gossip_paused(&peer, false);
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let is_broken = |id: &SessionId| link.has_promised(id, &self.index.lacking(id, Slot::is_complete));
-        let broken: Vec<SessionId> = link.fetch.offers.keys().copied().filter(is_broken).collect();
+        let mut broken = Vec::new();
+        for id in link.fetch.offers.keys() {
+            let lacking = self.index.lacking(id, Slot::is_complete);
+            if link.has_promised(id, &lacking) {
+                broken.push(*id);
+            }
+            if link.is_uploading(id, &lacking) {
+                self.index.note_contact(self.now, id);
+            }
+        }
         link.fetch.clear_offers();
         for id in broken {
             self.index.break_offer(self.now, id);

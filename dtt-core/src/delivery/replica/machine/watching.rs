@@ -244,7 +244,9 @@ impl Replica {
         let mut is_from_before_meeting = false;
         if let Some(link) = self.watched(task) {
             link.fetch.claims.insert(id);
-            link.fetch.take_offer(have);
+            // A leaf that takes no messages has only its own to offer.
+            let is_own = id.author == task.peer || link.kind() == NeighborKind::Leaf;
+            link.fetch.take_offer(have, is_own);
             is_from_before_meeting = !link.is_reconciled();
         }
 

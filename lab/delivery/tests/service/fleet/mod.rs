@@ -6,6 +6,7 @@ mod dialing;
 mod forwarding;
 mod healing;
 mod interest;
+mod interrupted;
 mod leaves;
 mod outboxes;
 mod overload;

@@ -215,7 +215,8 @@ fn a_gap_before_a_verified_message_is_final_for_live_subscribers_but_not_for_a_l
         index.abandon(20, id, 0, 2);
         assert_eq!(index.wanted(&id), span(0, if log.is_some() { 2 } else { 0 }));
         assert_eq!(index.fetch(30, id, 1), log.is_some());
-        assert_eq!((index.events().as_str(), index.missed), ("gap 0..2, message 2", 2));
+        assert_eq!(index.events(), "gap 0..2, message 2");
+        assert_eq!(index.missed, if log.is_some() { 1 } else { 2 }, "the log has got one of the missed messages");
         assert!(log.is_none_or(|log| commit(&log) == "gap 0..2, message 2, message 1"));
     }
 }

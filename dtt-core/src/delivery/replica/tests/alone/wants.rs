@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{fixtures::*, node::*};
 use crate::{
-    delivery::replica::{Arrival, Verified, WantEnd},
+    delivery::replica::{Arrival, Departure, Verified, WantEnd},
     store::LogIndex,
     wire::v2::{
         Detached,
@@ -188,6 +188,33 @@ fn among_members_without_a_log_that_wait_covers_only_authors_that_have_published
         let (mut node, id) = (Node::joined(defaults(), Some(new_log()), neighbor), session(2));
         node.have(1, Have { author_has_log: Some(true), held: span(1, 2), ..claim(id, 2, age) });
         node.until(300).respond(1, id, 1).until(6000);
+        assert_eq!(node.commit(), if is_over { "gap 0..1, message 1" } else { "" });
+    }
+}
+
+/// Two messages that an author with a log has published an hour ago, and that the peer has yet to get.
+fn old_claim(id: SessionId) -> Have {
+    Have { author_has_log: Some(true), held: span(0, 0), ..claim(id, 2, 3_600_000) }
+}
+
+#[test]
+fn that_wait_counts_from_the_end_of_an_upload() {
+    let (mut node, id) = (Node::keeper(), session(2));
+    node.meet(2, PLAIN).have(2, Have { held: span(0, 2), settled: 2, ..old_claim(id) });
+    node.until(300).respond(2, id, 0).until(1000).lose(2, Departure::Dead);
+    node.until(120_900);
+    assert_eq!(node.commit(), "message 0");
+    node.until(130_000);
+    assert_eq!(node.commit(), "gap 1..2");
+}
+
+#[test]
+fn that_wait_counts_from_the_news_of_a_keeper_that_waits_too_and_not_from_its_echo() {
+    for (first_source, is_over) in [(1, false), (3, true)] {
+        let (mut node, id) = (Node::keeper(), session(2));
+        let second_message = Have { held: span(1, 2), ..old_claim(id) };
+        node.meet(3, PLAIN).have(first_source, second_message);
+        node.until(300).respond(first_source, id, 1).have(1, old_claim(id)).until(20_000);
         assert_eq!(node.commit(), if is_over { "gap 0..1, message 1" } else { "" });
     }
 }
