@@ -67,12 +67,13 @@ func (t *Topic) Holders(ctx context.Context, message MessageID) ([]Member, error
 // new messages, use [Node.SyncReport].
 //
 // Errors:
+//   - [context.DeadlineExceeded], for [errors.Is]: the error names each keeper that has declined the message, and why.
 //   - [ErrInvalidArgument]: stores exceeds 8, or this node has not published the message.
 //   - [ErrClosed]: the topic is closed.
 func (t *Topic) Confirm(ctx context.Context, message MessageID, stores uint) error {
-	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+	return t.waitWithLimit(ctx, func(t *C.dtt_topic_t, limit C.uint64_t, err why) status {
 		author, session, number := message.Author, C.uint64_t(message.Session), C.uint64_t(message.Number)
-		return C.dtt_topic_confirm(t, data(author[:]), C.size_t(len(author)), session, number, C.size_t(stores), C.DTT_FOREVER, err)
+		return C.dtt_topic_confirm(t, data(author[:]), C.size_t(len(author)), session, number, C.size_t(stores), limit, err)
 	})
 }
 

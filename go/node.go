@@ -188,14 +188,18 @@ func (n *Node) Suspend() error {
 	return n.do(func(n *C.dtt_node_t, err why) status { return C.dtt_node_suspend(n, err) })
 }
 
-// Sync sends what is pending and fetches what is missing, on all topics. It returns nil when that is done, the context's error if that
-// ends first, and [ErrTimeout] if it cannot finish. A topic without another member is never done.
-//
-// A lost message is reported only once, so do not repeat the call until it returns nil. [Node.SyncReport] tells a loss from a
-// timeout.
+// Sync sends what is pending and fetches what is missing, on all topics. It returns nil when that is done. A topic without another
+// member is never done. [Node.SyncReport] has the details.
 //
 // A paused or suspended node is active meanwhile, and is paused or suspended again before Sync returns. If the context ends, that
 // happens in the background: [Node.Suspend] waits for it.
+//
+// Errors:
+//   - the context's error, or [ErrTimeout]: calling again can help. ErrTimeout follows a pause, or the loss of the only keeper.
+//   - [ErrLost]: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+//   - [ErrRefused]: a table of values is full, on this node or on all responding members.
+//   - [ErrSystem]: a log cannot be written.
+//   - [ErrClosed]: the node or one of its topics is closed.
 func (n *Node) Sync(ctx context.Context) error {
 	return n.handle.wait(ctx, func(n *C.dtt_node_t, err why) status { return C.dtt_node_sync(n, C.DTT_FOREVER, err) })
 }

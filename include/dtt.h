@@ -130,6 +130,7 @@ enum dtt_status_t
     // The member that was asked answers too many requests already.
     DTT_MEMBER_BUSY = 13,
     // The connection to the member that was asked ended before the answer had come. Its program may have got the request.
+    // From dtt_node_sync: a message or a value of this node may be lost.
     DTT_LOST = 14,
     // The library panicked. The message is the panic's text. Nothing else is affected. Please report it.
     DTT_PANIC = 100,
@@ -313,7 +314,7 @@ enum dtt_topic_stat_t
     DTT_STAT_REPAIRED = 32,
     // Messages replayed from before this node joined: see delivery.history and delivery.history_age.
     DTT_STAT_REPLAYED = 33,
-    // Messages that could not be recovered from any member.
+    // Messages that could not be recovered from any member. One that still comes no longer counts.
     DTT_STAT_MISSED = 34,
     // Messages currently waiting for an earlier message, a payload or the history.
     DTT_STAT_HELD_BACK = 35,
@@ -722,12 +723,18 @@ dtt_status_t dtt_node_join_id(dtt_node_t *node,
                               dtt_topic_t **out,
                               dtt_error_t **error);
 
-// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
-// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
+// Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
+// suspended node is active meanwhile, and is paused or suspended again before the call returns. dtt_node_sync_report has the
+// details.
 //
-// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
-// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+// Any thread. Returns DTT_OK when that is done, or:
+// - DTT_TIMEOUT: calling again can help. `timeout_ms` (which may be DTT_FOREVER) is over, the node was paused, or the only
+//   keeper has gone away meanwhile.
+// - DTT_LOST: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+// - DTT_REFUSED: a table of values is full, on this node or on all responding members.
+// - DTT_SYSTEM: a log cannot be written.
+// - DTT_CLOSED: the node or one of its topics is closed.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 dtt_status_t dtt_node_sync(const dtt_node_t *node,
                            uint64_t timeout_ms,
                            dtt_error_t **error);
@@ -1364,7 +1371,7 @@ dtt_status_t dtt_topic_post(dtt_topic_t *topic,
 //
 // Any thread. Returns DTT_OK, or:
 // - DTT_TIMEOUT: too few confirmations came within `timeout_ms`. The message may still arrive, and the call can be
-//   repeated.
+//   repeated. The error names each keeper that has declined the message, and why.
 // - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
 // - DTT_CLOSED: the topic is closed.
 // - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.

@@ -1415,7 +1415,7 @@ public:
     //
     // Throws dtt::error with:
     // - DTT_TIMEOUT: too few confirmations came within `limit`. The message may still arrive, and the call can be
-    //   repeated.
+    //   repeated. The error names each keeper that has declined the message, and why.
     // - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
     // - DTT_CLOSED: the topic is closed.
     void confirm(const message_id &message, std::size_t stores = 1, duration limit = std::chrono::seconds(30)) const {
@@ -1713,9 +1713,8 @@ public:
     void pause() const { detail::call(dtt_node_pause, handle_.get()); }
     /// Until resume(), the node has no socket, sets no timer and locks no file. See dtt_node_suspend.
     void suspend() const { detail::call(dtt_node_suspend, handle_.get()); }
-    /// Sends what is pending and fetches what is missing. Returns false if that is not done in time. See dtt_node_sync.
-    /// A lost message is reported only once, so do not repeat the call until it returns true. sync_report() tells a loss from a
-    /// timeout.
+    /// Sends what is pending and fetches what is missing. Returns false only if calling again can help, as after `limit`.
+    /// Otherwise it throws dtt::error, such as DTT_LOST for a message that may be lost. See dtt_node_sync.
     bool sync(duration limit) const {
         const detail::waits_at_return waiting;
         detail::report err;

@@ -33,6 +33,8 @@ export declare class Node {
   pause(): Call<undefined>
   suspend(): Call<undefined>
   /** The timeout is in milliseconds. */
+  sync(timeout: number): Call<boolean>
+  /** The timeout is in milliseconds. */
   syncReport(timeout: number): Call<SyncReport>
   get isSuspended(): boolean
   resume(): Call<undefined>

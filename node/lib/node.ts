@@ -181,14 +181,20 @@ export class Node {
   }
 
   /**
-   * Sends what is pending and fetches what is missing, on all topics. Resolves to true when that is done, and to false after `timeout`
-   * milliseconds, or earlier if it cannot finish. A topic without another member is never done. A paused or suspended node is active
-   * meanwhile, and is paused or suspended again before the promise resolves.
+   * Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
+   * suspended node is active meanwhile, and is paused or suspended again before the promise resolves.
    *
-   * A lost message is reported only once, so do not repeat the call until it is true. `syncReport` tells a loss from a timeout.
+   * It resolves to true when that is done. It resolves to false only if calling again can help: after `timeout` milliseconds, after
+   * a pause, or if the only keeper has gone away meanwhile. `syncReport` has the details.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_LOST`: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+   * - `DTT_REFUSED`: a table of values is full, on this node or on all responding members.
+   * - `DTT_SYSTEM`: a log cannot be written.
+   * - `DTT_CLOSED`: the node or one of its topics is closed.
    */
   sync(options: Waiting & { timeout: number }): Promise<boolean> {
-    return this.syncReport(options).then((report) => report.outcome === 'complete');
+    return call(() => this.#native.sync(options.timeout), options?.signal);
   }
 
   /**

@@ -449,7 +449,7 @@ export class Topic implements AsyncIterable<Event> {
    *
    * It rejects with a `DttError`:
    * - `DTT_TIMEOUT`: too few confirmations came within `timeout`. The message may still arrive, and the call can be
-   *   repeated.
+   *   repeated. The error names each keeper that has declined the message, and why.
    * - `DTT_INVALID_ARGUMENT`: `stores` exceeds 8, or this node has not published the message.
    * - `DTT_CLOSED`: the topic is closed.
    */

@@ -172,6 +172,13 @@ impl Node {
 
     /// The timeout is in milliseconds.
     #[napi]
+    pub fn sync(&self, timeout: f64) -> Result<Call<bool>> {
+        let (node, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
+        Call::begin(async move { node.sync(limit).await })
+    }
+
+    /// The timeout is in milliseconds.
+    #[napi]
     pub fn sync_report(&self, timeout: f64) -> Result<Call<SyncReport>> {
         let (node, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
         Call::begin(async move {

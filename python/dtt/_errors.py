@@ -98,7 +98,7 @@ class HandlerBusyError(DttError):
 
 class LostError(DttError):
     """The connection to the member that was asked ended before the answer had come. Its program may have got the
-    request."""
+    request. ``sync`` raises it if a message or a value of this node may be lost."""
 
 
 class ForkedError(DttError, RuntimeError):

@@ -645,7 +645,7 @@ class Topic(BaseTopic):
         Raises:
 
         - TimeoutError: too few confirmations came within ``timeout``. The message may still arrive, and the call can be
-          repeated.
+          repeated. The error names each keeper that has declined the message, and why.
         - InvalidArgumentError: ``stores`` exceeds 8, or this node has not published the message.
         - ClosedError: the topic is closed.
 

@@ -211,7 +211,7 @@ class Topic(BaseTopic):
         Raises:
 
         - TimeoutError: too few confirmations came within ``timeout``. The message may still arrive, and the call can be
-          repeated.
+          repeated. The error names each keeper that has declined the message, and why.
         - InvalidArgumentError: ``stores`` exceeds 8, or this node has not published the message.
         - ClosedError: the topic is closed.
 
@@ -483,14 +483,22 @@ class Node(BaseNode):
         _wait.block(self._running().suspend())
 
     def sync(self, timeout: Duration) -> bool:
-        """Sends what is pending and fetches what is missing, on all topics. Returns True when that is done, and False
-        after ``timeout`` (seconds or a timedelta), or earlier if it cannot finish. A topic without another member is
-        never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call
-        returns.
+        """Sends what is pending and fetches what is missing, on all topics. A topic without another member is never
+        done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
 
-        A lost message is reported only once, so do not repeat the call until it returns True. :meth:`sync_report` tells
-        a loss from a timeout."""
-        return self.sync_report(timeout).outcome == "complete"
+        It returns True when that is done. It returns False only if calling again can help: after ``timeout`` (seconds
+        or a timedelta), after a pause, or if the only keeper has gone away meanwhile. :meth:`sync_report` has the
+        details.
+
+        Raises:
+
+        - LostError: a message or a value of this node may be lost. Only one call reports that, so publish the data
+          again.
+        - RefusedError: a table of values is full, on this node or on all responding members.
+        - StorageError: a log cannot be written.
+        - ClosedError: the node or one of its topics is closed.
+        """
+        return _wait.block(self._running().sync(seconds("timeout", timeout)))
 
     def sync_report(self, timeout: Duration) -> SyncReport:
         """Sends what is pending and fetches what is missing, on all topics, and reports the outcome.

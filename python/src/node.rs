@@ -146,6 +146,12 @@ impl Node {
         Call::begin(suspend, nothing)
     }
 
+    /// Sends what is pending and fetches what is missing. Returns false only if calling again can help.
+    fn sync(&self, timeout: f64) -> PyResult<Call> {
+        let (node, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
+        Ok(Call::begin(async move { node.sync(limit).await }, |py, is_complete| is_complete.into_py_any(py))?)
+    }
+
     /// Sends what is pending and fetches what is missing. Returns the outcome's name, and whether a keeper answered.
     fn sync_report(&self, timeout: f64) -> PyResult<Call> {
         let (node, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);

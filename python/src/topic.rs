@@ -299,6 +299,11 @@ impl Topic {
         Ok(Call::begin(async move { topic.confirm(id, stores, limit).await }, nothing)?)
     }
 
+    /// Which connected keepers have declined a message of this node, and why.
+    fn declines(&self, author: &Bound<'_, NodeId>, session: u64, number: u64) -> Result<Vec<String>, Fault> {
+        Ok(self.0.get()?.declines(MessageId::new(author.get().0, session, number))?)
+    }
+
     /// The members that have a message.
     fn holders(&self, author: &Bound<'_, NodeId>, session: u64, number: u64) -> Result<Call, Fault> {
         let (topic, id) = (self.0.get()?.clone(), MessageId::new(author.get().0, session, number));
@@ -347,6 +352,13 @@ impl Topic {
             }
         };
         Ok(Call::begin(read, values::table)?)
+    }
+
+    /// Fetches the value that other members have for one key. Returns whether that has succeeded in time.
+    fn fetch_value(&self, key: String, timeout: f64) -> PyResult<Call> {
+        let (topic, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
+        let fetch = async move { topic.fetch_value(&key, limit).await };
+        Ok(Call::begin(fetch, |py, is_fetched| is_fetched.into_py_any(py))?)
     }
 
     /// The values that match a filter, and then their changes.

@@ -66,6 +66,9 @@ class LossyTopic:
 
         return SimpleNamespace(done=lambda: True, result=result)
 
+    def declines(self, _author: dtt.NodeId, _session: int, _number: int) -> list[str]:
+        return []
+
 
 def publish(
     topic: Any, batches: Iterator[list[bytes]], wait: float, monkeypatch: pytest.MonkeyPatch
@@ -177,8 +180,15 @@ def test_pub_tells_a_loss_of_earlier_runs_from_a_timeout(shell: Shell, tmp_path:
     assert (code, "are lost" in errors, "members get it when" in errors) == (0, False, True), errors
     shell.member(log=tmp_path / "keeper")
     code, _, errors = shell.run("pub", *arguments, *PATIENT)
-    assert (code, "earlier runs are lost" in errors, "members get it when" in errors) == (0, True, False), errors
+    assert (code, "earlier runs are lost" in errors, "members get it when" in errors) == (6, True, False), errors
     assert shell.run("pub", *arguments, *PATIENT) == (0, b"", "")
+
+
+def test_a_message_that_the_keeper_declines_is_no_success_although_the_log_has_it(shell: Shell, tmp_path: Path) -> None:
+    small = shell.testnet.node_config().with_options("delivery.max_payload=8KiB").topics
+    shell.member(config=small, log=tmp_path / "keeper")
+    code, _, errors = shell.run("pub", "--log", tmp_path / "outbox", "--wait", "10", input=bytes(20_000))
+    assert (code, f"the keeper {shell.ids[0]} has declined" in errors) == (cli.NOBODY, True), errors
 
 
 def test_a_service_alone_confirms_nothing_and_still_answers(shell: Shell) -> None:

@@ -74,6 +74,21 @@ def test_a_confirmed_write_beats_one_from_a_clock_that_was_ahead(shell: Shell, t
     assert keeper.values(wait=False)["key"].content == b"now"
 
 
+@needs_faketime
+@pytest.mark.parametrize("member_has_log", [True, False])
+def test_a_write_with_only_a_log_beats_such_a_value_too(shell: Shell, tmp_path: Path, member_has_log: bool) -> None:
+    member = shell.member(log=tmp_path / "keeper") if member_has_log else shell.member()
+    _events = member.events()
+    for key in "valve", "lamp":
+        ahead = [*with_clock(FAKETIME="+2m"), *DTT, "set", str(shell.ticket), key, "-m", "ahead", *PATIENT]
+        subprocess.run([*ahead, *here(shell.testnet)], check=True)
+
+    device = ("--log", tmp_path / "outbox", *PATIENT)
+    assert shell.run("set", "valve", "-m", "closed", *device) == (0, b"", "")
+    assert shell.run("delete", "lamp", *device) == (0, b"", "")
+    assert {key: value.content for key, value in member.values(wait=False).items()} == {"valve": b"closed"}
+
+
 def test_a_device_writes_a_key_outside_of_its_filters(shell: Shell, tmp_path: Path) -> None:
     keeper = shell.member(log=tmp_path / "keeper")
     keeper.set("status/7", b"old")

@@ -1062,6 +1062,27 @@ async def a_sync_report_names_a_loss_once(world: World) -> None:
 
 
 @scenario
+async def a_sync_fails_after_a_loss(world: World) -> None:
+    do = world.driver.do
+    topic, _keeper = await world.pair(f"log.path={world.folder / 'log'}", f"delivery.max_payload={MAX_PAYLOAD // 2}")
+    await do("broadcast", topic.name, bytes(MAX_PAYLOAD))
+    await world.driver.begin("sync", topic.node.name, NO_TIMEOUT).fails(Code.LOST, "may be lost")
+    assert await do("sync", topic.node.name, NO_TIMEOUT) == "true"
+
+
+@scenario
+async def a_confirmation_that_times_out_names_the_keeper_that_has_declined(world: World) -> None:
+    topic, keeper = await world.pair(f"log.path={world.folder / 'log'}", f"delivery.max_payload={MAX_PAYLOAD // 2}")
+    # On a busy machine, a short call ends before the keeper has answered.
+    for limit in 500, 5000, 50_000:
+        confirming = world.driver.begin("confirm", topic.name, bytes(MAX_PAYLOAD), 1, limit)
+        await confirming.fails(Code.TIMEOUT)
+        if f"the keeper {keeper.node.id} has declined" in confirming.outcome.result().text:
+            return
+    raise AssertionError(f"no keeper is named: {confirming.outcome.result()}")
+
+
+@scenario
 async def deleting_a_log_deletes_its_messages_and_values(world: World) -> None:
     do, items, ticket = world.driver.do, world.driver.items, await world.driver.do("create")
     node = await world.node(f"log.path={world.folder / 'log'}")

@@ -68,6 +68,7 @@ class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 
 
   path: Native['path'] = (peer) => this.#topics.flatMap((it) => it.snapshot?.neighbors ?? []).find((it) => it.id === peer)?.path ?? null;
   stats: Native['stats'] = () => polled(this.call<NodeStats>('stats'));
+  sync: Native['sync'] = (timeout) => polled(this.call<boolean>('sync', timeout));
   syncReport: Native['syncReport'] = (timeout) => polled(this.call<declared.SyncReport>('syncReport', timeout));
   networkChanged: Native['networkChanged'] = () => polled(this.call('networkChanged'));
   pause: Native['pause'] = () => polled(this.call('pause'));

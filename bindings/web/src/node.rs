@@ -73,6 +73,11 @@ impl Node {
         Call::of(async move { Ok(statistics(&node.stats().await)) })
     }
 
+    pub fn sync(&self, timeout: f64) -> Result<Call> {
+        let (node, limit) = (self.0.clone(), time("timeout", timeout)?);
+        Ok(Call::of(async move { Ok(node.sync(limit).await?) }))
+    }
+
     #[wasm_bindgen(js_name = syncReport)]
     pub fn sync_report(&self, timeout: f64) -> Result<Call> {
         let (node, limit) = (self.0.clone(), time("timeout", timeout)?);

@@ -38,7 +38,8 @@ pub enum ErrorKind {
     Unsupported = 12,
     /// The member that was asked answers too many requests already.
     Busy = 13,
-    /// The connection to the member that was asked ended before the answer had come. Its program may have got the request.
+    /// The connection to the member that was asked ended before the answer had come. Its program may have got the request. From
+    /// `sync`: a message or a value of this node may be lost.
     Lost = 14,
     /// The disk has refused a read or a write, or the system has no thread left.
     System = 109,
@@ -226,6 +227,20 @@ pub enum Error {
     /// The table of values has no room. Its kind is [`ErrorKind::Refused`].
     #[error("values.size: {0}")]
     TableFull(String),
+    /// `sync` has found that a message or a value of this node may be lost. Its kind is [`ErrorKind::Lost`].
+    #[error(
+        "a message or a value of this node may be lost: no responding member takes it, or the log has trimmed or lost it; publish \
+         the data again"
+    )]
+    MessagesLost,
+    /// The time allowed for `confirm` is over, and a keeper has declined the message. Its kind is [`ErrorKind::Timeout`].
+    #[error("confirm did not finish within {} ms: {why}", .after.as_millis())]
+    Declined {
+        /// The time that was allowed.
+        after: Duration,
+        /// It names each such keeper, and its reason.
+        why: String,
+    },
 }
 
 /// Programs match [`Error::Timeout`] with both of its fields, so it can get no third one for a reason.
@@ -245,6 +260,7 @@ impl Error {
             Error::TooLarge { .. } | Error::ValueTooLarge { .. } => ErrorKind::TooLarge,
             Error::Closed(_) => ErrorKind::Closed,
             Error::Timeout { .. }
+            | Error::Declined { .. }
             | Error::NotJoined { .. }
             | Error::ValueTimeout { .. }
             | Error::NoKeeper { .. }
@@ -258,7 +274,7 @@ impl Error {
             Error::NotAMember(_) => ErrorKind::NotAMember,
             Error::Unsupported(_) => ErrorKind::Unsupported,
             Error::Busy => ErrorKind::Busy,
-            Error::Lost => ErrorKind::Lost,
+            Error::Lost | Error::MessagesLost => ErrorKind::Lost,
             Error::System(_) => ErrorKind::System,
         }
     }

@@ -12,7 +12,7 @@ pub struct SyncReport {
 }
 
 impl SyncReport {
-    /// The result of `Node::sync`.
+    /// Whether the outcome is [`SyncOutcome::Complete`].
     pub fn is_complete(&self) -> bool {
         self.outcome == SyncOutcome::Complete
     }

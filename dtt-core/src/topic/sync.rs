@@ -1,6 +1,9 @@
 //! The one place that decides what a call of `sync` reports. `handle/syncing.rs` collects the facts.
 
-use crate::base::sync_report::{SyncOutcome, SyncReport};
+use crate::base::{
+    error::Error,
+    sync_report::{SyncOutcome, SyncReport},
+};
 
 /// What a call has found out about one topic. The default is a call that has met no problem and no keeper.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,6 +54,21 @@ pub(crate) fn report(end: SyncEnd, topics: &[SyncFacts]) -> SyncReport {
 
     let keeper_answered = !topics.is_empty() && topics.iter().all(|topic| topic.has_keeper_answered);
     SyncReport { outcome, keeper_answered }
+}
+
+/// Programs repeat a `sync` that is false. So an outcome is an error unless calling again can help.
+pub(crate) fn error(outcome: SyncOutcome, flush_error: Option<Error>) -> Option<Error> {
+    let no_room = |problem: &str| Some(Error::TableFull(problem.into()));
+    match outcome {
+        SyncOutcome::Complete | SyncOutcome::TimedOut | SyncOutcome::Interrupted | SyncOutcome::KeeperLost => None,
+        SyncOutcome::TableFull => no_room("this node's table has no room for the values of other members"),
+        SyncOutcome::ValuesUnconfirmed => {
+            no_room("no responding member has room for a value that this node has written")
+        }
+        SyncOutcome::TopicClosed => Some(Error::Closed("a topic of the node")),
+        SyncOutcome::LogFailed => flush_error,
+        SyncOutcome::MessagesLost => Some(Error::MessagesLost),
+    }
 }
 
 #[cfg(test)]

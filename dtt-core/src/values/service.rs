@@ -365,6 +365,12 @@ impl Values {
         Ok(())
     }
 
+    /// Fetches the value that the responding members have for a key now. Returns false if a keeper has left without answering, or if the
+    /// table has no room.
+    pub(crate) async fn fetch(&self, key: &str) -> bool {
+        self.ask_sources(Some(hash_key(key)), Purpose::Write).await == (Answer::Done, SyncOutcome::Complete)
+    }
+
     /// Completes if the node has caught up, or once a leaf that has written before has no host. That leaf goes by its clock.
     async fn until_lookup_is_needless(&self) {
         if self.has_caught_up.load(Ordering::SeqCst) {

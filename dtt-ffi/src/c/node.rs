@@ -7,9 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{
-    Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, SyncReport, Topic, TopicId, parse, wire::v2,
-};
+use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, SyncOutcome, Topic, TopicId, parse, wire::v2};
 use dtt_embed::{
     Listeners,
     call::{defer_waits, use_topic_while_pending},
@@ -173,10 +171,10 @@ impl dtt_node_t {
     }
 
     /// Like [`Self::run`], for a sync. It keeps all topics open, so no destructor may wait for a rotation until it has returned.
-    fn sync<F: Future<Output = Result<SyncReport>> + Send + 'static>(
+    fn sync<T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
         &self,
         sync: impl FnOnce(Node) -> F + Send + 'static,
-    ) -> Outcome<SyncReport> {
+    ) -> Outcome<T> {
         let _deferring = defer_waits();
         let rotations = self.listeners.holders().use_rotations();
         let found = self.run((), sync);
@@ -250,12 +248,18 @@ impl dtt_node_t {
     }
 }
 
-/// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or earlier if it cannot finish. A topic without another member is never
-/// done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns.
+/// Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
+/// suspended node is active meanwhile, and is paused or suspended again before the call returns. dtt_node_sync_report has the
+/// details.
 ///
-/// A lost message is reported only once, so do not repeat the call until it returns DTT_OK. dtt_node_sync_report tells a loss
-/// from a timeout. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+/// Any thread. Returns DTT_OK when that is done, or:
+/// - DTT_TIMEOUT: calling again can help. `timeout_ms` (which may be DTT_FOREVER) is over, the node was paused, or the only
+///   keeper has gone away meanwhile.
+/// - DTT_LOST: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+/// - DTT_REFUSED: a table of values is full, on this node or on all responding members.
+/// - DTT_SYSTEM: a log cannot be written.
+/// - DTT_CLOSED: the node or one of its topics is closed.
+/// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_sync(
     node: *const dtt_node_t,
@@ -264,8 +268,8 @@ pub unsafe extern "C" fn dtt_node_sync(
 ) -> dtt_status_t {
     entry(error, || {
         let after = Duration::from_millis(timeout_ms);
-        let report = handle::borrow(node, "node")?.sync(move |node| async move { node.sync_report(after).await })?;
-        match report.outcome {
+        let outcome = handle::borrow(node, "node")?.sync(move |node| async move { node.sync_or_fail(after).await })?;
+        match outcome {
             SyncOutcome::Complete => Ok(()),
             SyncOutcome::TimedOut => Err(Error::Timeout { what: "sync", after }.into()),
             other => Err(Fault::new(dtt_status_t::DTT_TIMEOUT, format!("sync ended unfinished: {}", other.name()))),

@@ -67,7 +67,7 @@ fn id_output(author: *mut u8, session: *mut u64, number: *mut u64) -> Outcome<im
 ///
 /// Any thread. Returns DTT_OK, or:
 /// - DTT_TIMEOUT: too few confirmations came within `timeout_ms`. The message may still arrive, and the call can be
-///   repeated.
+///   repeated. The error names each keeper that has declined the message, and why.
 /// - DTT_INVALID_ARGUMENT: `stores` exceeds 8, or this node has not published the message.
 /// - DTT_CLOSED: the topic is closed.
 /// - DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.

@@ -38,6 +38,7 @@ pub enum dtt_status_t {
     /// The member that was asked answers too many requests already.
     DTT_MEMBER_BUSY = 13,
     /// The connection to the member that was asked ended before the answer had come. Its program may have got the request.
+    /// From dtt_node_sync: a message or a value of this node may be lost.
     DTT_LOST = 14,
     /// The library panicked. The message is the panic's text. Nothing else is affected. Please report it.
     DTT_PANIC = 100,

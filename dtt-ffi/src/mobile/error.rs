@@ -43,7 +43,8 @@ pub enum RequestFailure {
     Unsupported = 12,
     /// It answers too many requests already.
     Busy = 13,
-    /// The connection ended before the answer had come. The member's program may have got the request.
+    /// The connection ended before the answer had come. The member's program may have got the request. From `sync`: a message or a
+    /// value of this node may be lost.
     Lost = 14,
 }
 

@@ -210,6 +210,12 @@ impl RawNode {
         in_order(cancel, async move { node.resume().await }).await
     }
 
+    /// Sends what is pending and fetches what is missing. Returns false only if calling again can help.
+    pub async fn sync(&self, limit: Millis, cancel: Option<Arc<RawCancel>>) -> Outcome<bool> {
+        let node = self.node.get()?;
+        run(cancel, async move { node.sync(limit.into()).await }).await
+    }
+
     /// Sends what is pending and fetches what is missing. Returns why that ended.
     pub async fn sync_report(&self, limit: Millis, cancel: Option<Arc<RawCancel>>) -> Outcome<SyncReport> {
         let node = self.node.get()?;

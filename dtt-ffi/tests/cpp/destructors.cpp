@@ -284,6 +284,17 @@ void a_failed_attempt_leaves_the_wait_to_its_destructor(const members &net) {
     asked.wait();
 }
 
+// Returns the status of the function's error, or DTT_OK.
+template <class F>
+dtt_status_t status_of(F function) {
+    try {
+        function();
+        return DTT_OK;
+    } catch (const dtt::error &error) {
+        return error.status();
+    }
+}
+
 // The handler can return only after all of the C++ calls.
 void nothing_waits_for_a_topic_that_c_has_freed(const members &net) {
     probe handler;
@@ -301,14 +312,17 @@ void nothing_waits_for_a_topic_that_c_has_freed(const members &net) {
     dtt_topic_t *last_handle = nullptr;
     check(dtt_node_join_ticket(net.service.get(), ticket.text().c_str(), nullptr, &last_handle, nullptr) == DTT_OK, "C joins the topic");
     topic.reset();
-    dtt::pending_call().attempt([&] {
+    // A sync fails if it still finds the topic that is closing.
+    const auto has_returned = [](dtt_status_t status) { return status == DTT_OK || status == DTT_CLOSED; };
+    const auto free_and_sync = [&] {
         dtt_topic_free(last_handle);
         return net.service.sync(1s);
-    });
+    };
+    check(has_returned(status_of([&] { dtt::pending_call().attempt(free_and_sync); })), "the attempt returns");
 
     // The temporary options and the temporary call have destructors that wait.
     dtt::pending_call().attempt([&] { return net.service.join(dtt::ticket::create(), dtt::join_options()); });
-    net.service.sync(1ms);
+    check(has_returned(status_of([&] { net.service.sync(1ms); })), "the sync returns");
 
     probe rotation;
     net.join(dtt::join_options().rotate(rotation.callback())).reset();
@@ -341,17 +355,6 @@ void a_pending_read_of_a_watch_keeps_no_rotation(const members &net) {
         check(!call.attempt([&] { return watch.next(); }), "the read is pending");
     }
     check(rotation.is_destroyed, "the rotation is destroyed although a read was pending");
-}
-
-// Returns the status of the function's error, or DTT_OK.
-template <class F>
-dtt_status_t status_of(F function) {
-    try {
-        function();
-        return DTT_OK;
-    } catch (const dtt::error &error) {
-        return error.status();
-    }
 }
 
 void a_busy_call_keeps_no_handler(const members &net) {

@@ -6,9 +6,9 @@ use dtt_core::ErrorKind;
 pub(crate) enum Outcome {
     Done,
     Failed(ErrorKind),
-    /// `sync` was false before its time limit, and so has reported a loss.
+    /// `sync` was incomplete before its time limit, and so has reported a loss.
     Loss,
-    /// `sync` was false, and the node was paused or stopped. Its duration does not tell a loss from a timeout.
+    /// `sync` was incomplete, and the node was paused or stopped. Its duration does not tell a loss from a timeout.
     LossOrTimeout,
 }
 

@@ -530,6 +530,11 @@ uint64_t uniffi_dtt_fn_method_rawnode_stats(uint64_t ptr, RustBuffer cancel
 uint64_t uniffi_dtt_fn_method_rawnode_suspend(uint64_t ptr, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC
+uint64_t uniffi_dtt_fn_method_rawnode_sync(uint64_t ptr, uint64_t limit, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC_REPORT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC_REPORT
 uint64_t uniffi_dtt_fn_method_rawnode_sync_report(uint64_t ptr, uint64_t limit, RustBuffer cancel
@@ -1752,6 +1757,12 @@ uint16_t uniffi_dtt_checksum_method_rawnode_stats(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SUSPEND
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SUSPEND
 uint16_t uniffi_dtt_checksum_method_rawnode_suspend(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC
+uint16_t uniffi_dtt_checksum_method_rawnode_sync(void
 
 );
 #endif

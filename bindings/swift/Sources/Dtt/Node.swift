@@ -225,14 +225,16 @@ public final class Node: Sendable {
     /// Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
     /// suspended node is active meanwhile, and is paused or suspended again before the call returns.
     ///
-    /// A lost message is reported only once, so do not repeat the call until it returns true. ``syncReport(within:)`` tells a
-    /// loss from a timeout.
-    ///
-    /// - Returns: True when that is done; false after the limit, or earlier if it cannot finish.
-    /// - Throws: ``DttError`` of the kind `closed`.
+    /// - Returns: True when that is done. It is false only if calling again can help: after the limit, after a pause, or if the
+    ///   only keeper has gone away meanwhile. ``syncReport(within:)`` has the details.
+    /// - Throws: ``RequestError`` or ``DttError``:
+    ///   - `lost`: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+    ///   - `refused`: a table of values is full, on this node or on all responding members.
+    ///   - `system`: a log cannot be written.
+    ///   - `closed`: the node or one of its topics is closed.
     @discardableResult
     public func sync(within limit: Duration) async throws -> Bool {
-        try await syncReport(within: limit).outcome == "complete"
+        try await native { [raw] in try await raw.sync(limit: limit, cancel: $0) }
     }
 
     /// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.

@@ -208,7 +208,7 @@ public final class Topic: Sendable {
     ///
     /// - Throws: ``DttError``:
     ///   - `timeout`: too few confirmations came within `limit`. The message may still arrive, and the call can be
-    ///     repeated.
+    ///     repeated. The error names each keeper that has declined the message, and why.
     ///   - `invalidArgument`: `stores` exceeds 8, or this node has not published the message.
     ///   - `closed`: the topic is closed.
     public func confirm(_ message: MessageId, stores: Int = 1, within limit: Duration = .seconds(30)) async throws {

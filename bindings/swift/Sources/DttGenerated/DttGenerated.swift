@@ -1966,6 +1966,11 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func suspend(cancel: RawCancel?) async throws
 
     /**
+     * Sends what is pending and fetches what is missing. Returns false only if calling again can help.
+     */
+    func sync(limit: Millis, cancel: RawCancel?) async throws  -> Bool
+
+    /**
      * Sends what is pending and fetches what is missing. Returns why that ended.
      */
     func syncReport(limit: Millis, cancel: RawCancel?) async throws  -> SyncReport
@@ -2325,6 +2330,25 @@ open func suspend(cancel: RawCancel?)async throws   {
             completeFunc: ffi_dtt_rust_future_complete_void,
             freeFunc: ffi_dtt_rust_future_free_void,
             liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Sends what is pending and fetches what is missing. Returns false only if calling again can help.
+     */
+open func sync(limit: Millis, cancel: RawCancel?)async throws  -> Bool  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawnode_sync(
+                        self.uniffiCloneHandle(),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_i8,
+            completeFunc: ffi_dtt_rust_future_complete_i8,
+            freeFunc: ffi_dtt_rust_future_free_i8,
+            liftFunc: FfiConverterBool.lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -8053,7 +8077,7 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var replayed: UInt64
     /**
-     * Messages that could not be recovered from any member.
+     * Messages that could not be recovered from any member. One that still comes no longer counts.
      */
     public var missed: UInt64
     /**
@@ -8239,7 +8263,7 @@ public struct TopicStats: Equatable, Hashable {
          * Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`.
          */replayed: UInt64 = UInt64(0),
         /**
-         * Messages that could not be recovered from any member.
+         * Messages that could not be recovered from any member. One that still comes no longer counts.
          */missed: UInt64 = UInt64(0),
         /**
          * Messages currently waiting for an earlier message, a payload or the history.
@@ -10095,7 +10119,8 @@ public enum RequestFailure: UInt16, Equatable, Hashable {
      */
     case busy = 13
     /**
-     * The connection ended before the answer had come. The member's program may have got the request.
+     * The connection ended before the answer had come. The member's program may have got the request. From `sync`: a message or a
+     * value of this node may be lost.
      */
     case lost = 14
 
@@ -12188,6 +12213,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_suspend() != 35771) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_sync() != 34708) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_sync_report() != 38732) {

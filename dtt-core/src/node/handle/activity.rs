@@ -154,11 +154,28 @@ impl Node {
         self.inner.want(Mode::Active).await;
     }
 
-    /// Whether [`Node::sync_report`] is complete.
+    /// Sends what is pending and fetches what is missing, on all topics.
     ///
-    /// Do not repeat the call until it is true: lost messages make only one call false, and the next one can be true without them.
+    /// It returns true when that is done. It returns false only if calling again can help: after `limit`, after a pause,
+    /// or if the only keeper has gone away meanwhile. [`Node::sync_report`] has the details.
+    ///
+    /// # Errors
+    ///
+    /// - `Lost`: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+    /// - `Refused`: a table of values is full, on this node or on all responding members.
+    /// - `System`: a log cannot be written.
+    /// - `Closed`: the node or one of its topics is closed.
     pub async fn sync(&self, limit: Duration) -> Result<bool> {
-        Ok(self.sync_report(limit).await?.is_complete())
+        Ok(self.sync_or_fail(limit).await? == SyncOutcome::Complete)
+    }
+
+    /// Not for programs: [`Node::sync`] for a binding that says why the call is false.
+    #[doc(hidden)]
+    pub async fn sync_or_fail(&self, limit: Duration) -> Result<SyncOutcome> {
+        match self.run_sync(limit, Reports::Take).await? {
+            (_, Some(error)) => Err(error),
+            (report, None) => Ok(report.outcome),
+        }
     }
 
     /// Sends what is pending and fetches what is missing, on all topics, and reports the outcome.
@@ -219,16 +236,17 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub async fn sync_report(&self, limit: Duration) -> Result<SyncReport> {
-        self.run_sync(limit, Reports::Take).await
+        Ok(self.run_sync(limit, Reports::Take).await?.0)
     }
 
     /// Not for programs: [`Node::sync_report`] for a binding that shows the result to nobody. The program's next call still reports a loss.
     #[doc(hidden)]
     pub async fn sync_unattended(&self, limit: Duration) -> Result<SyncReport> {
-        self.run_sync(limit, Reports::Leave).await
+        Ok(self.run_sync(limit, Reports::Leave).await?.0)
     }
 
-    async fn run_sync(&self, limit: Duration, reports: Reports) -> Result<SyncReport> {
+    /// Also returns the error that [`Node::sync`] gives for the outcome.
+    async fn run_sync(&self, limit: Duration, reports: Reports) -> Result<(SyncReport, Option<Error>)> {
         let inner = &self.inner;
         let begin = Instant::now();
         let syncing = Syncing::begin(&inner.activity);
@@ -264,7 +282,7 @@ impl Node {
             let _topics = OptionFuture::from((outcome == SyncOutcome::MessagesLost).then(|| inner.topics.lock())).await;
             Box::pin(TopicSync::accept(&topics, outcome)).await;
         }
-        Ok(report)
+        Ok((report, TopicSync::error(&topics, outcome)))
     }
 
     /// Whether the node is paused or suspended.

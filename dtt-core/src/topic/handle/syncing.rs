@@ -46,6 +46,7 @@ impl Topic {
             topic: self.clone(),
             since,
             lost: UnansweredMessages::new(),
+            flush_error: None,
             facts: SyncFacts { has_closed: self.state().is_none(), ..SyncFacts::default() },
         }
     }
@@ -69,6 +70,7 @@ pub(crate) struct TopicSync {
     since: Stamp,
     /// The call's messages, if some of them are lost.
     lost: UnansweredMessages,
+    flush_error: Option<Error>,
     facts: SyncFacts,
 }
 
@@ -80,12 +82,13 @@ impl TopicSync {
             Some(Box::pin(self.exchange()).await)
         };
         let answer = self.topic.inner.parts.token.run_until_cancelled(exchange).await.flatten();
-        let Some((messages, facts)) = answer else {
+        let Some((messages, facts, flush_error)) = answer else {
             self.facts.has_closed = true;
             return;
         };
 
         self.facts = facts;
+        self.flush_error = flush_error;
         if facts.has_stranded_message {
             self.lost = messages;
         } else if self.is_complete() {
@@ -94,8 +97,8 @@ impl TopicSync {
         self.facts.has_lost_unconfirmed = self.topic.own_log().is_some_and(|log| log.has_lost_unconfirmed());
     }
 
-    /// Exchanges all that is pending with other members. Also returns the messages that the call answers for.
-    async fn exchange(&self) -> (UnansweredMessages, SyncFacts) {
+    /// Exchanges all that is pending with other members. Also returns the messages that the call answers for, and why the log has failed.
+    async fn exchange(&self) -> (UnansweredMessages, SyncFacts, Option<Error>) {
         let Some(features) = self.topic.inner.outbound.features() else {
             self.topic.barrier().await;
             return Default::default();
@@ -109,9 +112,9 @@ impl TopicSync {
         let after_barrier = delivery.replica().stamp();
 
         let ((messages, of_messages), values) = join(delivery.sync(), features.values.sync()).await;
-        let has_failed_flush = match &delivery.log {
-            Some(log) => log.flush().await.is_err(),
-            None => false,
+        let flush_error = match &delivery.log {
+            Some(log) => log.flush().await.err(),
+            None => None,
         };
 
         let answers = [of_messages, values.catch_up];
@@ -121,11 +124,11 @@ impl TopicSync {
             is_table_full: values.is_table_full,
             has_stranded_value: values.has_stranded_write,
             has_closed: answers.contains(&SyncOutcome::TopicClosed),
-            has_failed_flush,
+            has_failed_flush: flush_error.is_some(),
             has_stranded_message: of_messages == SyncOutcome::MessagesLost,
             ..SyncFacts::default()
         };
-        (messages, facts)
+        (messages, facts, flush_error)
     }
 
     fn is_complete(&self) -> bool {
@@ -147,6 +150,12 @@ impl TopicSync {
             facts.push(SyncFacts { has_keeper_answered, ..sync.facts });
         }
         sync::report(end, &facts)
+    }
+
+    /// The error that `sync` gives for the outcome of a call on these topics.
+    pub(crate) fn error(topics: &[Self], outcome: SyncOutcome) -> Option<Error> {
+        let flush_error = topics.iter().find_map(|sync| sync.flush_error.clone());
+        sync::error(outcome, flush_error)
     }
 
     /// No later call reports the loss. So nothing may be awaited between this and telling the program.

@@ -94,6 +94,16 @@ impl Topic {
         self.begin_write(key, content.map(Bytes::from), SetOptions { stores, timeout: limit })
     }
 
+    /// Not for programs: fetches the value that the responding members have for one key, also on a leaf that follows no values. Returns
+    /// whether that has succeeded within `limit`.
+    #[doc(hidden)]
+    pub async fn fetch_value(&self, key: &str, limit: Duration) -> Result<bool> {
+        check_key(key)?;
+        let values = self.open_values()?;
+        let fetch = async { Ok(self.dialing_while(values.fetch(key)).await) };
+        timeout(limit, Box::pin(self.while_open(fetch))).await.unwrap_or(Ok(false))
+    }
+
     /// The value that this node has for a key now. It asks no other member.
     pub fn get(&self, key: &str) -> Result<Option<Value>> {
         check_key(key)?;

@@ -533,8 +533,8 @@ impl<'a> Model<'a> {
         keepers().any(has_left) && !keepers().any(|it| trace.were_neighbors(process, it, before(time.end, REACHABLE)))
     }
 
-    /// Without room, "`sync` is false". It is true only if "each write of the node is confirmed", which takes a member that accepts the
-    /// write.
+    /// Without room, "`values` and `sync` fail with `REFUSED`". `sync` is true only if "each write of the node is confirmed", which takes
+    /// a member that accepts the write.
     pub(super) fn may_values_fail_sync(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, member) = (self.trace, self.trace.processes[process].member);
         let mut writes = trace.values.writes.iter().filter(|it| it.time.start <= time.end);

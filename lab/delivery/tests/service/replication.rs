@@ -158,7 +158,7 @@ fn after_a_restart_sync_is_true_if_and_only_if_the_last_message_was_confirmed() 
         sleep(seconds(10.0)).await;
         let other = world.peer().await.join(&ticket).await;
         let phone = machine.meet(&other).await;
-        assert!(!sync(&phone).await);
+        assert_eq!(try_sync(&phone).await, Err(ErrorKind::Lost));
         let keeper = world
             .peer()
             .await
@@ -188,7 +188,8 @@ fn a_repeated_session_is_not_confirmed_and_ends() {
         assert_eq!(confirm(&second, id, 1).await, Err(ErrorKind::Timeout));
         assert!(second.call(move |topic| async move { topic.holders(id).await.unwrap() }).await.is_empty());
         assert_eq!(confirm(&second, post(&second, "after").await, 1).await, Ok(()));
-        assert_eq!([sync(&second).await, sync(&second).await], [false, true], "the loss is shown once");
+        assert_eq!(try_sync(&second).await, Err(ErrorKind::Lost));
+        assert!(sync(&second).await, "the loss is shown once");
         for text in ["before", "after"] {
             assert_eq!(next_message(&mut events).await.content, text);
         }

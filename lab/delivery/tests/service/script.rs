@@ -207,8 +207,12 @@ pub(crate) async fn confirm(member: &Member, id: MessageId, stores: usize) -> Re
 }
 
 pub(crate) async fn sync(member: &Member) -> bool {
+    try_sync(member).await.unwrap()
+}
+
+pub(crate) async fn try_sync(member: &Member) -> Result<bool, ErrorKind> {
     let node = member.peer.node.clone();
-    member.peer.run(async move { node.sync(seconds(20.0)).await.unwrap() }).await
+    member.peer.run(async move { node.sync(seconds(20.0)).await.map_err(|error| error.kind()) }).await
 }
 
 pub(crate) async fn sync_outcome(member: &Member) -> SyncOutcome {

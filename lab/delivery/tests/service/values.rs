@@ -116,7 +116,8 @@ fn each_limit_is_named_and_nothing_is_lost() {
 
         let small = world.peer().await.meet_with(&member, with_options("values.size=1KiB")).await;
         assert_fails(values(&small).await, ErrorKind::Refused, "the limit of 1024 bytes");
-        assert!(small.topic.stats().values_declined > 0 && !sync(&small).await);
+        assert!(small.topic.stats().values_declined > 0);
+        assert_eq!(try_sync(&small).await, Err(ErrorKind::Refused));
         assert_fails(world.peer().await.join_v1().await.get("a"), invalid, "only topics of v2 have values");
     });
 }

@@ -13,10 +13,11 @@ from dataclasses import dataclass
 from typing import Any
 
 import dtt
+from dtt import _dtt
 from dtt.cli._scripts._receipts import Receipts
 from dtt.cli._shared import _amounts, _content, _job, _outbox, _session
 from dtt.cli._shared._console import Console, Terminal
-from dtt.cli._shared._exit import NOBODY, Failed
+from dtt.cli._shared._exit import MISSING, NOBODY, Failed
 from dtt.cli._shared._job import Host, Job, Turns
 
 #: How many bytes of lines wait in memory while there is no neighbor. Older lines are sent anyway, so that the input goes on.
@@ -27,6 +28,11 @@ LINE_OVERHEAD = 64
 #: How long a process keeps a log that another one waits for, in seconds: while its input is open, and afterward. Two
 #: endless inputs alternate, so a turn has to be long enough to reach a member.
 READING_TURN, WAITING_TURN = 5, 1
+
+LOSS = (
+    "messages of earlier runs are lost: the log has dropped them (log.size, log.keep), or no reachable member takes "
+    "them. This run's messages need not be sent again"
+)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -46,6 +52,9 @@ def run(options: argparse.Namespace) -> int:
             _tell_dropped(job, outcomes, terminal)
         raise
     problem = verdict(outcomes, options)
+    has_lost = any(outcome.has_lost for outcome in outcomes)
+    if has_lost and (problem is not None or terminal.input_error is not None):
+        terminal.tell(LOSS)
     if problem is None and (hint := outcomes[-1].hint) is not None:
         terminal.tell(hint)
     if terminal.input_error is not None:
@@ -54,6 +63,8 @@ def run(options: argparse.Namespace) -> int:
         raise terminal.input_error
     if problem is not None:
         raise Failed(NOBODY, problem)
+    if has_lost:
+        raise Failed(MISSING, LOSS)
     return 0
 
 
@@ -86,6 +97,8 @@ class Outcome:
     hint: str | None = None
     why_no_keeper: str = ""
     """The end of an error's text if the ticket marks a keeper, and none can be reached."""
+    has_lost: bool = False
+    """Whether messages of earlier runs are lost."""
 
 
 def verdict(outcomes: list[Outcome], options: argparse.Namespace) -> str | None:
@@ -136,7 +149,9 @@ class Publish(Job):
                     outcome = dataclasses.replace(outcome, why_no_keeper=_job.why_no_keeper(last.topic))
             if host.is_keeper:
                 host.topic.flush()
-            return dataclasses.asdict(outcome)
+            # The command may be older than its holder, and would not know a newer field.
+            fields = dataclasses.asdict(outcome)
+            return {name: value for name, value in fields.items() if value or name == "sent"}
         finally:
             sender.use(None)
 
@@ -168,14 +183,17 @@ class _Sender:
                 topic.joined(self._job.wait)
         for content in held:
             self._publish(host, content)
-        return Outcome(self._sent(), None if self._are_confirmed(lambda: host) else self._first_unconfirmed())
+        if self._are_confirmed(lambda: host):
+            return Outcome(self._sent())
+        self._tell_declines()
+        return Outcome(self._sent(), self._first_unconfirmed())
 
     def send_with_log(self, turns: Turns) -> Outcome:
         """The log has each message at once. The wait at the end gives the members a chance to fetch them."""
         job, first = self._job, turns.acquire()
         start = first.topic.cursor_before(0)
         stats = first.topic.stats()
-        has_earlier = stats.stored_bytes > 0 or stats.value_keys > 0
+        has_earlier = start > 0 or stats.value_keys > 0 or stats.stored_damaged > 0
         self._wait_until_listed(first)
         for batch in self._input(first):
             for content in batch:
@@ -193,13 +211,14 @@ class _Sender:
             if earlier == "complete":
                 return Outcome(self._sent())
             if earlier == "messages_lost":
-                why = "the log has dropped them (log.size, log.keep), or no reachable member takes them"
-                return Outcome(self._sent(), hint=f"messages of earlier runs are lost: {why}")
+                return Outcome(self._sent(), has_lost=True)
             return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
         self.use(host := turn())
         if job.wait and host is not None and (why := _job.why_alone(host.topic)):
             self._console.tell(f"no {'keeper' if host.topic.is_joined else 'member'} was reached{why}")
-        if job.stores:
+        # The log no longer spares a message that a keeper has declined.
+        is_declined = self._tell_declines()
+        if job.stores or is_declined:
             return Outcome(self._sent(), self._first_unconfirmed())
         if dropped := self._receipts.missing_from_log(turns.acquire().topic, start):
             return Outcome(self._sent(), self._first_unconfirmed(), dropped)
@@ -223,6 +242,13 @@ class _Sender:
         stats = host.topic.stats()
         if expects_keeper and stats.unconfirmed_messages > min(self._receipts.sent, 1):
             self._console.tell(_amounts.backlog(stats))
+
+    def _tell_declines(self) -> bool:
+        """Names the keepers that have declined the first unconfirmed message. Returns whether there is one."""
+        declines = self._receipts.declines()
+        for decline in declines:
+            self._console.tell(decline)
+        return bool(declines)
 
     def _wait_until_listed(self, host: Host) -> None:
         """A new member gets the list from the first member that it meets, and cannot publish before."""
@@ -281,14 +307,17 @@ class _Sender:
 
     def _hand_over(self, turn: Callable[[], Host | None]) -> str:
         """Waits until members have all that was published through the log, under any key. Returns sync's outcome."""
-        asked, call = None, None
+        asked: Host | None = None
+        call: _dtt.Call[str] | None = None
         for _ in _job.attempts(self._job.wait, _outbox.POLL_INTERVAL):
             host = turn()
+            outcome = call.result() if call is not None and call.done() else None
+            # The end of a turn closes the topic. A loss is reported only once, so it counts even then.
+            if outcome is not None and (host is asked or outcome == "messages_lost"):
+                return outcome
             if host is not asked:
                 asked = host
                 call = None if host is None else host.topic._native.hand_over()
-            if call is not None and call.done():
-                return call.result()
         return "timed_out"
 
     def _warn_of_stall(self, held_for: float = 0) -> None:

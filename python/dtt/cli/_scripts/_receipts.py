@@ -85,6 +85,14 @@ class Receipts:
         with self._changed:
             return time.monotonic() - self._progressed_at if self._open else 0
 
+    def declines(self) -> list[str]:
+        """Which keepers have declined the first unconfirmed message, and why."""
+        with self._changed:
+            if not self._open or self._topic is None:
+                return []
+            topic, message = self._topic, self._open[0].first
+        return topic._native.declines(*message)
+
     def missing_from_log(self, topic: Topic, start: int) -> int:
         """How many unconfirmed messages the log no longer has. All of them were written after the cursor ``start``."""
         with self._changed:

@@ -83,54 +83,46 @@ class WriteValue(_Write):
         other_stores = host.other_stores(self.stores)
         if other_stores is None:
             _read_on_keeper(host, self.key, self.wait)
-        else:
-            self._prepare(host)
+        elif not self.has_log:
+            host.wait_for_neighbor(self.wait)
 
-        try:
-            self._write(host, other_stores)
-        except dtt.UnconfirmedError:
+        is_confirmed = self._write(host, other_stores)
+        if other_stores is not None:
+            is_confirmed = self._make_effective(host, other_stores, is_confirmed)
+        if not is_confirmed:
             self._settle_for_log(host, console)
-        except dtt.TimeoutError as error:
-            raise Failed(NOBODY, f"{error} (--wait)") from None
-
         if host.is_keeper:
             host.topic.flush()
 
-    def _prepare(self, host: Host) -> None:
-        """Precedes a write that another member has to confirm."""
-        if not self.has_log:
-            host.wait_for_neighbor(self.wait)
-        # A node with a log writes at once. Its write would lose to a value from a clock that was ahead, and a keeper
-        # would confirm it all the same.
-        if host.log is not None and (self.stores or not self.has_log):
-            self._look_up(host)
+    def _make_effective(self, host: Host, stores: int, is_confirmed: bool) -> bool:
+        """A write loses to an unseen value from a clock that was ahead, and members confirm it all the same. So this
+        writes again once the node has seen that value. Returns whether the last write is confirmed."""
+        may_succeed = is_confirmed or (self.has_log and not self.stores)
+        if not may_succeed or not (is_confirmed or host.topic.is_joined):
+            return is_confirmed
 
-    def _look_up(self, host: Host) -> None:
-        is_written = False
+        is_fetched = _wait.block(host.track(host.topic._native.fetch_value(self.key, self.wait)))
+        if is_confirmed and not is_fetched:
+            why = f"the key's present value cannot be looked up within {self.wait:g} s (--wait), or the table is full"
+            raise Failed(NOBODY, f"written, but an earlier value may stay: {why}")
+
+        winner = host.topic.get(self.key)
+        if (None if winner is None else winner.content) == self.content:
+            return is_confirmed
+        return self._write(host, stores)
+
+    def _write(self, host: Host, stores: int | None) -> bool:
+        """Returns whether the write is confirmed."""
         try:
-            try:
-                host.topic.values(self.key, timeout=self.wait)
-            except dtt.InvalidArgumentError:
-                # A key outside of `values.keys` can be read only after this node has written it.
-                self._write(host, None)
-                is_written = True
-                host.topic.values(self.key, timeout=self.wait)
-        except (dtt.TimeoutError, dtt.UnsupportedError, dtt.RefusedError) as error:
-            # The engine's advice names a call, which is of no use on a command line.
-            reason = str(error).partition("; local_values")[0]
-            problem = f"the key's present value cannot be looked up (--wait): {reason}"
-            if not is_written:
-                if not self.has_log:
-                    raise Failed(NOBODY, f"nothing was written, since {problem}") from None
-                self._write(host, None)
-            host.topic.flush()
-            raise Failed(NOBODY, f"written, but not confirmed (--stores {self.stores}), since {problem}") from None
-
-    def _write(self, host: Host, stores: int | None) -> None:
-        if self.content is None:
-            host.topic.delete(self.key, stores=stores, timeout=self.wait)
-        else:
-            host.topic.set(self.key, self.content, stores=stores, timeout=self.wait)
+            if self.content is None:
+                host.topic.delete(self.key, stores=stores, timeout=self.wait)
+            else:
+                host.topic.set(self.key, self.content, stores=stores, timeout=self.wait)
+        except dtt.UnconfirmedError:
+            return False
+        except dtt.TimeoutError as error:
+            raise Failed(NOBODY, f"{error} (--wait)") from None
+        return True
 
 
 @dataclass(frozen=True)

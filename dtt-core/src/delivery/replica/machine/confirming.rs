@@ -1,5 +1,7 @@
 //! The answers to `confirm`. A keeper without a link is first asked about the one message, which gossip is bringing to it.
 
+use bytes::Bytes;
+
 use super::{ConfirmCall, Replica};
 use crate::{
     base::{
@@ -9,19 +11,18 @@ use crate::{
     },
     delivery::replica::{
         confirmation::{Quorum, State},
+        decline::Decline,
         io::{Action, CallId, TaskId},
         ledger::{self, Query},
     },
+    store::Stored,
     wire::v2::replication::Have,
 };
 
 impl Replica {
     /// Answers `call` when so many keepers have stored a message of this node. Returns false if there is no such message.
     pub(crate) fn confirm(&mut self, call: CallId, session: u64, number: u64, stores: usize) -> bool {
-        let candidates = [true, false].map(|signed| SessionId { session, signed, ..self.index.own });
-        let Some(id) = candidates.into_iter().find(|id| number < ledger::published_end(&self.index, id)) else {
-            return false;
-        };
+        let Some(id) = self.session_of(session, number) else { return false };
         self.note_wait();
         let mut confirm = ConfirmCall { since: self.now, id, number, stores, query: None };
         if self.is_confirmed(call, &mut confirm) {
@@ -31,6 +32,29 @@ impl Replica {
         self.confirms.insert(call, confirm);
         self.renew_watches(|link| link.omits_acks_of(session));
         true
+    }
+
+    /// The session in which this node has published a message, if it has.
+    fn session_of(&self, session: u64, number: u64) -> Option<SessionId> {
+        let candidates = [true, false].map(|signed| SessionId { session, signed, ..self.index.own });
+        candidates.into_iter().find(|id| number < ledger::published_end(&self.index, id))
+    }
+
+    /// The connected keepers that have declined a message of this node.
+    pub(crate) fn declines(&self, session: u64, number: u64) -> Vec<Decline> {
+        let Some(id) = self.session_of(session, number) else { return Vec::new() };
+        let envelope = self.index.store.memory.get(&id, number);
+        // A payload that fits into its envelope is within every limit.
+        let size = envelope.map(|it| Stored::new(it, &Bytes::new(), false).detached().map_or(0, |it| it.length));
+
+        let mut declines = Vec::new();
+        for (keeper, link) in self.links.active_remote() {
+            let has_declined = link.ack(&id).is_some_and(|ack| ack.declined.contains(number));
+            if has_declined && let Some(capacity) = link.capacity() {
+                declines.push(Decline { keeper: *keeper, max_payload: capacity.max_payload, size });
+            }
+        }
+        declines
     }
 
     /// A keeper has answered [`Action::AwaitStored`], or has failed to.

@@ -117,6 +117,34 @@ fn a_delivery_confirms_what_the_only_keeper_declines() {
     });
 }
 
+#[test]
+fn a_timeout_names_the_keeper_that_has_declined_the_message_and_its_limit() {
+    simulate(async |mut world| {
+        let keeper = world.peer().await.join_with(&Ticket::random(), with_options(PICKY_KEEPER)).await;
+        let machine = Machine::new(&mut world);
+        let error_of = async |member: &Member, id, stores| {
+            let confirm = member.call(move |topic| async move { topic.confirm(id, stores, seconds(20.0)).await });
+            let error = confirm.await.unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::Timeout);
+            error.to_string()
+        };
+        let declined = format!("the keeper {} has declined the message", keeper.id());
+
+        let outbox = machine.start().await.meet_with(&keeper, with_options(OUTBOX)).await;
+        let ids = post_all(&outbox, [numbered(0..1, LARGE), numbered(1..2, 4)].concat()).await;
+        let error = error_of(&outbox, ids[0], 1).await;
+        let reason = "its 6000 bytes exceed that keeper's delivery.max_payload of 4096 bytes";
+        assert!(error.contains(&declined) && error.contains(reason), "{error}");
+        let error = error_of(&outbox, ids[1], 2).await;
+        assert!(!error.contains("declined"), "{error}");
+        outbox.exit().await;
+
+        let next_run = machine.start().await.meet_with(&keeper, with_options(OUTBOX)).await;
+        let error = error_of(&next_run, ids[0], 1).await;
+        assert!(error.contains(&declined) && error.contains("delivery.max_payload of 4096 bytes"), "{error}");
+    });
+}
+
 /// The directory has eight entries. The job's only neighbor is not the keeper.
 #[test]
 fn a_keeper_stays_findable_while_other_logs_come_and_go() {

@@ -124,7 +124,7 @@ fn a_sync_that_is_given_up_leaves_the_report_of_a_loss_to_the_next_one() {
         let lonely = author.peer.join(&Ticket::random()).await;
         assert!(!sync(&author).await);
         lonely.close(false).await;
-        assert_eq!([sync(&author).await, sync(&author).await], [false, true]);
+        assert_eq!([try_sync(&author).await, try_sync(&author).await], [Err(dtt_core::ErrorKind::Lost), Ok(true)]);
     });
 }
 

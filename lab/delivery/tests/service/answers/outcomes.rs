@@ -2,7 +2,7 @@
 
 use std::{future::poll_fn, pin::pin, task::Poll};
 
-use dtt_core::Role;
+use dtt_core::{ErrorKind, Role};
 
 use super::*;
 use crate::{
@@ -60,9 +60,48 @@ fn a_full_table_and_a_full_disk_are_told_apart() {
         }
         assert_eq!(report(&small).await, (SyncOutcome::TableFull, true));
         assert_eq!(report(&keeper).await, (SyncOutcome::ValuesUnconfirmed, false));
+        assert_eq!([try_sync(&small).await, try_sync(&keeper).await], [Err(ErrorKind::Refused); 2]);
         lock(&machine.disk).is_full = true;
         small.publish(numbered(0..2, 400_000)).await;
         assert_eq!(report(&keeper).await.0, SyncOutcome::LogFailed);
+        assert_eq!(try_sync(&keeper).await, Err(ErrorKind::System));
+    });
+}
+
+#[test]
+fn a_loop_around_sync_ends_with_an_error_after_a_loss() {
+    simulate(async |mut world| {
+        let author = world.peer().await.join(&Ticket::random()).await;
+        // More than the cache in memory holds.
+        author.publish(numbered(0..2000, 1000)).await;
+        assert_eq!(try_sync(&author).await, Ok(false), "a keeper may still come");
+
+        let _keeper = Machine::new(&mut world).meet(&author).await;
+        let mut result = Ok(false);
+        while result == Ok(false) {
+            result = try_sync(&author).await;
+        }
+        assert_eq!(result, Err(ErrorKind::Lost));
+    });
+}
+
+#[test]
+fn sync_is_false_if_its_keeper_goes_away_and_fails_if_its_topic_closes() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        let _other = world.peer().await.meet(&keeper).await;
+        let reader = world.peer().await.meet(&keeper).await;
+        sleep(seconds(6.0)).await;
+        machine.set_cut_off(true);
+        assert_eq!(try_sync(&reader).await, Ok(false));
+
+        let lonely = world.peer().await.join(&Ticket::random()).await;
+        let close = async {
+            sleep(seconds(1.0)).await;
+            lonely.close(false).await;
+        };
+        assert_eq!(tokio::join!(try_sync(&lonely), close).0, Err(ErrorKind::Closed));
     });
 }
 

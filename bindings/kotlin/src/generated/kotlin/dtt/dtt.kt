@@ -866,6 +866,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_suspend(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_sync(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawnode_sync_report(
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_sync_unattended(
@@ -1120,6 +1122,8 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawnode_stats(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_suspend(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawnode_sync(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_sync_report(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1654,6 +1658,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_suspend() and 0xFFFF) != 35771) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync() and 0xFFFF) != 34708) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_sync_report() and 0xFFFF) != 38732) {
@@ -4663,6 +4670,11 @@ public interface RawNodeInterface {
     suspend fun `suspend`(`cancel`: RawCancel?)
 
     /**
+     * Sends what is pending and fetches what is missing. Returns false only if calling again can help.
+     */
+    suspend fun `sync`(`limit`: Millis, `cancel`: RawCancel?): kotlin.Boolean
+
+    /**
      * Sends what is pending and fetches what is missing. Returns why that ended.
      */
     suspend fun `syncReport`(`limit`: Millis, `cancel`: RawCancel?): SyncReport
@@ -5158,6 +5170,32 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
         // lift function
         { },
 
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Sends what is pending and fetches what is missing. Returns false only if calling again can help.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `sync`(`limit`: Millis, `cancel`: RawCancel?) : kotlin.Boolean {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawnode_sync(
+                uniffiHandle,
+
+        FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_i8(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_i8(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_i8(future) },
+        // lift function
+        { FfiConverterBoolean.lift(it) },
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -11676,7 +11714,7 @@ data class TopicStats (
     val `replayed`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages that could not be recovered from any member.
+     * Messages that could not be recovered from any member. One that still comes no longer counts.
      */
     val `missed`: kotlin.ULong = 0uL
     ,
@@ -13380,7 +13418,8 @@ enum class RequestFailure(val value: kotlin.UShort) {
      */
     BUSY(13u),
     /**
-     * The connection ended before the answer had come. The member's program may have got the request.
+     * The connection ended before the answer had come. The member's program may have got the request. From `sync`: a message or a
+     * value of this node may be lost.
      */
     LOST(14u);
 

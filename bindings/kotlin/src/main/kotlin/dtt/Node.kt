@@ -187,13 +187,16 @@ public class Node private constructor(
      * Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
      * suspended node is active meanwhile, and is paused or suspended again before the call returns.
      *
-     * A lost message is reported only once, so do not repeat the call until it returns true. [syncReport] tells a loss from a
-     * timeout.
-     *
-     * @return true when that is done; false after [timeout], or earlier if it cannot finish.
-     * @throws DttException `CLOSED`
+     * @return true when that is done. It is false only if calling again can help: after [timeout], after a pause, or if the only
+     * keeper has gone away meanwhile. [syncReport] has the details.
+     * @throws RequestException
+     * - `LOST`: a message or a value of this node may be lost. Only one call reports that, so publish the data again.
+     * - `REFUSED`: a table of values is full, on this node or on all responding members.
+     * @throws DttException
+     * - `SYSTEM`: a log cannot be written.
+     * - `CLOSED`: the node or one of its topics is closed.
      */
-    public suspend fun sync(timeout: Duration): Boolean = syncReport(timeout).outcome == "complete"
+    public suspend fun sync(timeout: Duration): Boolean = native { raw.sync(timeout, null) }
 
     /**
      * Sends what is pending and fetches what is missing, on all topics, and reports the outcome.

@@ -95,9 +95,9 @@ public sealed class NodeForJava {
     public fun suspendForJava(): CompletableFuture<Void?> = done { node.suspend() }
 
     /**
-     * Sends what is pending and fetches what is missing. The result says whether that was done in time.
+     * Sends what is pending and fetches what is missing. The result is false only if calling again can help, as after [timeout].
      *
-     * A lost message is reported only once, so do not repeat the call until it is true. `syncReport` tells a loss from a timeout.
+     * Otherwise the future fails with a [DttFailure], such as `LOST` for a message that may be lost. See [Node.sync].
      */
     @SinceKotlin("99.0") @JvmName("sync")
     public fun syncForJava(timeout: Duration): CompletableFuture<Boolean> = future { node.sync(timeout.toKotlinDuration()) }

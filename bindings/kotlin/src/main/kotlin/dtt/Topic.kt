@@ -106,7 +106,7 @@ public class Topic internal constructor(
      *
      * @throws DttException
      * - `TIMEOUT`: too few confirmations came within [limit]. The message may still arrive, and the call can be
-     *   repeated.
+     *   repeated. The error names each keeper that has declined the message, and why.
      * - `INVALID_ARGUMENT`: [stores] exceeds 8, or this node has not published the message.
      * - `CLOSED`: the topic is closed.
      */
