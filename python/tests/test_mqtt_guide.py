@@ -102,7 +102,10 @@ def test_deleted_and_dead_devices_do_not_return(sites: Sites) -> None:
     at_cabin.wait_for("homeassistant/status online")
     home.wait_until_retained(online | state)
 
-    # Repairs come in the order of their names, so the valve's is the last.
+    # Repairs come in the order of their names, so this one would be the last.
+    target = {"zigbee-cabin/zone/target": "21"}
+    home.retain("zigbee-cabin/zone/target", "21")
+    cabin.wait_until_retained(online | state | target)
     cabin.empty_broker()
-    cabin.wait_until_retained(state)
-    assert home.retained() == online | state
+    cabin.wait_until_retained(target)
+    assert home.retained() == online | state | target

@@ -119,6 +119,7 @@ def test_addresses(url: str, address: tuple[str, int]) -> None:
         ("--in=# --broker=mqtt://me:sesame@a", "not in the URL"),
         ("--in=# --password-file=file", "--username is needed"),
         ("--in=# --no-refill=a#", "--no-refill 'a#'"),
+        ("--in=# --refill=a#", "--refill 'a#'"),
         *((f"--in=# --prefix={prefix}", "--prefix .* is empty or has a wildcard") for prefix in ("", "/", "a/#", "+")),
         *((f"--in=# --prefix={prefix}", "--prefix .* reserved") for prefix in ("$a", "dtt/sites")),
         ("--in=# --cert-file=file", "must begin with mqtts://"),

@@ -35,7 +35,7 @@ def test_the_state_returns_and_no_command_repeats(sites: Sites, release: str, ca
 
 
 def test_the_large_message_that_the_first_bridge_has_skipped_is_retained(sites: Sites) -> None:
-    home = sites.add("home", "--both", "#")
+    home = sites.add("home", "--both", "#", "--refill", "own")
     cabin = sites.add("cabin", "--both", "#")
     shutil.copy(FIRST_BRIDGES / "skipped.ticket", sites.ticket)
     shutil.copytree(FIRST_BRIDGES / "skipped", home.folder)

@@ -118,7 +118,7 @@ def test_a_message_that_no_longer_leaves_does_not_become_newer(sites: Sites, is_
 
     if is_refilled:
         home.empty_broker()
-    home.flags = ["--in", "#"]
+    home.flags = ["--in", "#", "--refill", "#"]
     start(home)
     home.wait_until_retained({"mode": "older"})
     at_home = home.listen()
@@ -167,8 +167,32 @@ def test_large_retained_messages_reach_a_later_site(sites: Sites) -> None:
     home.wait_until_retained(expected)
 
 
+@pytest.mark.parametrize("is_bridge_stopped", [False, True])
+def test_an_emptied_broker_gets_only_the_messages_of_other_sites(sites: Sites, is_bridge_stopped: bool) -> None:
+    cabin, home = sites.pair()
+    member = sites.member()
+    cabin.retain("pump/LWT", "Online")
+    home.retain("mode", "eco")
+    for site in (cabin, home):
+        site.wait_until_retained({"pump/LWT": "Online", "mode": "eco"})
+
+    if is_bridge_stopped:
+        cabin.bridge.stop()
+    cabin.empty_broker()
+    if is_bridge_stopped:
+        start(cabin)
+    cabin.wait_until_retained({"mode": "eco"})
+    wait_for_repairs(member, cabin)
+    assert cabin.retained() == {"mode": "eco"}
+
+    # A device that has survived says the same as before.
+    cabin.retain("pump/LWT", "Online")
+    wait_for_repairs(member, cabin)
+    assert cabin.retained() == home.retained() == {"pump/LWT": "Online", "mode": "eco"}
+
+
 def test_excluded_names_reach_a_new_site_but_are_not_refilled(sites: Sites) -> None:
-    cabin = sites.add("cabin", "--out", "#", "--no-refill", "+/LWT")
+    cabin = sites.add("cabin", "--out", "#", "--refill", "#", "--no-refill", "+/LWT")
     home = sites.add("home", "--in", "#", "--no-refill", "+/LWT")
     start(cabin)
     cabin.retain("pump/LWT", "Online")
@@ -187,7 +211,7 @@ def test_excluded_names_reach_a_new_site_but_are_not_refilled(sites: Sites) -> N
 
 
 def test_repairs_keep_the_qos_and_refilled_messages_leave_with_a_new_ticket(sites: Sites) -> None:
-    cabin = sites.add("cabin", "--out", "#")
+    cabin = sites.add("cabin", "--out", "#", "--refill", "#")
     home = sites.add("home", "--in", "#")
     cabin.retain("one", "x")
     cabin.retain("zero", "x", "-q", "0")
@@ -206,7 +230,7 @@ def test_repairs_keep_the_qos_and_refilled_messages_leave_with_a_new_ticket(site
 
 
 def test_a_prefix_keeps_equal_names_apart(sites: Sites) -> None:
-    cabin = sites.add("cabin", "--prefix", "cabin", "--both", "z/#")
+    cabin = sites.add("cabin", "--prefix", "cabin", "--both", "z/#", "--refill", "z/state")
     home = sites.add("home", "--both", "#")
     cabin.retain("z/state", "cabin")
     home.retain("z/state", "home")

@@ -34,11 +34,18 @@ refuses the bridge."""
         help="add PREFIX/ to the topics that leave; only topics with it enter, and lose it",
     )
     parser.add_argument(
+        "--refill",
+        metavar="FILTER",
+        action="append",
+        default=[],
+        help="this site's own retained topics to write back after the broker has lost them (default: none)",
+    )
+    parser.add_argument(
         "--no-refill",
         metavar="FILTER",
         action="append",
         default=[],
-        help="retained topics not to write back after the broker has lost them",
+        help="retained topics never to write back, whichever site they come from",
     )
     parser.add_argument("--username", metavar="NAME", help="the bridge's user at the broker")
     _options.add_password(parser)

@@ -158,9 +158,7 @@ class Reconciler:
             return False
 
         if retained is None:
-            is_refill = is_own or site.state.held.get(name, False)
-            is_excluded = is_refill and names.is_selected(site.settings.no_refill, name)
-            return link.mirror.is_complete and not is_excluded
+            return link.mirror.is_complete and self._may_fill(name, is_own)
 
         # Without a value, nothing proves that the log's message is the latest.
         if not fits_key(site.settings.prefix.key(name)):
@@ -172,3 +170,12 @@ class Reconciler:
             site.warn_of_conflict(name)
         # A local edit that has left the site has already lost against this one in the table.
         return retained.local is not None or retained.edited_at < edit.sent_at
+
+    def _may_fill(self, name: str, is_own: bool) -> bool:
+        """Whether the topic's edit goes to a broker that lacks the name."""
+        site = self._site
+        # A device that has died with its broker has sent no will, so its last word is still "online".
+        if is_own and not names.is_selected(site.settings.refill, name):
+            return False
+        is_refill = is_own or site.state.held.get(name, False)
+        return not (is_refill and names.is_selected(site.settings.no_refill, name))

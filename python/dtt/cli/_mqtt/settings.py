@@ -26,6 +26,7 @@ class Settings:
     outbound: list[str]
     inbound: list[str]
     max_age: float | None
+    refill: list[str]
     no_refill: list[str]
     prefix: Prefix
     nick: str
@@ -54,6 +55,7 @@ def read(options: argparse.Namespace) -> Settings:
         outbound=outbound,
         inbound=inbound,
         max_age=options.max_age,
+        refill=sorted(_filters(options, "refill")),
         no_refill=sorted(_filters(options, "no-refill")),
         prefix=_prefix(options.prefix),
         nick=options.nick,
