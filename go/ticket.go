@@ -22,6 +22,16 @@ func TicketFromSecret(name, secret string) (string, error) {
 	return take(ticket), err
 }
 
+// PublicTopicTicket makes the ticket of the public topic with this name. A public topic has no secret, so whoever knows or guesses its
+// name can read and publish.
+func PublicTopicTicket(name string) (string, error) {
+	var ticket *C.char
+	err := try(func(err why) status {
+		return C.dtt_ticket_public_topic(bytesOf(name), C.size_t(len(name)), &ticket, err)
+	})
+	return take(ticket), err
+}
+
 // TicketName returns the name in a ticket, or an error that says what is wrong with the ticket.
 func TicketName(ticket string) (string, error) {
 	var name *C.char

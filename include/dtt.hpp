@@ -397,6 +397,10 @@ public:
         return ticket(detail::text(
             detail::make<char>(dtt_ticket_from_secret, of.data(), of.size(), secret.data(), secret.size())));
     }
+    // The ticket of the public topic with this name. It has no secret, so whoever knows or guesses the name can read and publish.
+    static ticket public_topic(bytes_view name) {
+        return ticket(detail::text(detail::make<char>(dtt_ticket_public_topic, name.data(), name.size())));
+    }
     const std::string &text() const noexcept { return text_; }
     // The name for people to see, or an empty text. Whoever passes a ticket on can change it.
     std::string name() const { return detail::text(detail::make<char>(dtt_ticket_name, text_.c_str())); }

@@ -83,7 +83,7 @@ fn no_event_costs_more_than_itself() {
         let (mut nodes, mut topics) = ([null_mut(); 2], [null_mut(); 2]);
         for (node, topic) in nodes.iter_mut().zip(&mut topics) {
             ok(dtt_node_spawn(config, node, null_mut()));
-            ok(dtt_node_join(*node, b"count".as_ptr(), 5, null(), 0, null(), topic, null_mut()));
+            ok(dtt_node_join(*node, b"count".as_ptr(), 5, b"secret".as_ptr(), 6, null(), topic, null_mut()));
         }
         let mut queues = [null_mut(); 3];
         queues.iter_mut().for_each(|queue| ok(dtt_topic_subscribe(topics[1], queue, null_mut())));

@@ -114,7 +114,9 @@ export class Node {
    *
    * Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A wrong
    * secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
-   * joining by a ticket avoids. An object with an `id` in place of the name joins a topic of protocol version 1,
+   * joining by a ticket avoids. Version 2 refuses an empty secret: see `Ticket.publicTopic`.
+   *
+   * An object with an `id` in place of the name joins a topic of protocol version 1,
    * whatever the option says.
    *
    * Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the

@@ -66,6 +66,11 @@ export class Ticket {
     return new Ticket(await call(() => native.ticketFromSecret(wellFormed('name', name), wellFormed('secret', secret))));
   }
 
+  /** The ticket of the public topic with this name. It has no secret, so whoever knows or guesses the name can read and publish. */
+  static async publicTopic(name: Bytes): Promise<Ticket> {
+    return new Ticket(await call(() => native.ticketOfPublicTopic(wellFormed('name', name))));
+  }
+
   /** The ticket's text. */
   toString(): string {
     return this.#text;

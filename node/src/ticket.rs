@@ -56,3 +56,13 @@ pub fn ticket_from_secret(name: String, secret: Given) -> Result<Call<String>> {
         Ok::<_, Fault>(made.map_err(Fault::internal)??.to_text().to_string())
     })
 }
+
+/// The ticket of the public topic with this name. It takes some tens of milliseconds.
+#[napi]
+pub fn ticket_of_public_topic(name: Given) -> Result<Call<String>> {
+    let name = name.0;
+    Call::begin(async move {
+        let made = tokio::task::spawn_blocking(move || Ticket::public_topic(name)).await;
+        Ok::<_, Fault>(made.map_err(Fault::internal)??.to_text().to_string())
+    })
+}

@@ -50,6 +50,15 @@ impl Ticket {
         Ok(Self(made.map_err(Fault::from)?))
     }
 
+    /// The ticket of the public topic with this name. A public topic has no secret, so whoever knows or guesses its name can read
+    /// and publish. It takes some tens of milliseconds.
+    #[staticmethod]
+    fn public_topic(py: Python<'_>, name: &Bound<'_, PyAny>) -> PyResult<Self> {
+        let name = buffer_or_text(name, "name")?;
+        let made = py.detach(|| dtt_core::Ticket::public_topic(&name));
+        Ok(Self(made.map_err(Fault::from)?))
+    }
+
     /// The name for people to see, or None. Whoever passes a ticket on can change it.
     #[getter]
     fn name(&self) -> Option<&str> {

@@ -116,7 +116,7 @@ def test_a_misspelled_keyword_is_told_with_the_right_one() -> None:
         for wrong, right in (("historie", "history"), ("secrets", "secret"), ("time_out", "timeout")):
             options: dict[str, Any] = {wrong: 3}
             with pytest.raises(TypeError) as raised:
-                node.join("x", secret=b"", **options)
+                node.join("x", secret=b"s", **options)
             told = f"join() got an unexpected keyword argument {wrong!r}; did you mean {right}?"
             assert str(raised.value) == told
     with pytest.raises(
@@ -124,7 +124,7 @@ def test_a_misspelled_keyword_is_told_with_the_right_one() -> None:
     ):
         dtt.Node(relay="disabled")  # type: ignore[call-arg]
     with pytest.raises(TypeError, match=r"^join\(\) got an unexpected keyword argument 'x'$"):
-        dtt.Node().join("x", secret=b"", x=3)  # type: ignore[call-overload]
+        dtt.Node().join("x", secret=b"s", x=3)  # type: ignore[call-overload]
 
 
 def test_calls_on_topics(testnet: dtt.Testnet) -> None:
@@ -150,7 +150,7 @@ def test_calls_on_topics(testnet: dtt.Testnet) -> None:
             ):
                 with contextlib.nullcontext() if kind is None else pytest.raises(kind):
                     await node.join(**arguments)
-            async with node.join("bad calls", secret="") as topic:
+            async with node.join("bad calls", secret="s") as topic:
                 with pytest.raises(dtt.TooLargeError, match="message: 1048577 bytes, the limit is 1048576 bytes"):
                     await topic.broadcast(bytes(2**20 + 1))
                 with pytest.raises(dtt.TooLargeError, match="message: 3936 bytes, the limit is 3935 bytes"):
@@ -168,7 +168,7 @@ def test_calls_on_topics(testnet: dtt.Testnet) -> None:
                 await topic.broadcast(b"")
             with pytest.raises(dtt.ClosedError):
                 topic.events()
-        for closed in (node.stats, node.start, lambda: node.join("x", secret=b"")):
+        for closed in (node.stats, node.start, lambda: node.join("x", secret=b"s")):
             with pytest.raises(dtt.ClosedError, match="the node is closed"):
                 await closed()
         with pytest.raises(dtt.ClosedError, match="has not been started"):
@@ -509,7 +509,7 @@ def test_a_text_without_a_form_in_utf_8_is_refused_and_not_shown(testnet: dtt.Te
             assert "hunter2" not in told
             assert raised.value.__cause__ is None
             with pytest.raises(dtt.InvalidArgumentError, match="name: the text has a lone surrogate"):
-                await node.join(broken, secret=b"")
+                await node.join(broken, secret=b"s")
 
     asyncio.run(main())
 
@@ -525,7 +525,7 @@ def test_peek_and_join_peers_name_a_bad_argument(testnet: dtt.Testnet) -> None:
             await dtt.peek("x", protocol="v2")
         with pytest.raises(ValueError, match='protocol: "v3" is given'):
             await dtt.peek("x", protocol="v3")  # type: ignore[arg-type]
-        async with dtt.Node(testnet.node_config()) as node, node.join("x", secret=b"") as topic:
+        async with dtt.Node(testnet.node_config()) as node, node.join("x", secret=b"s") as topic:
             with pytest.raises(TypeError, match=r"peers: .*not NoneType"):
                 await topic.join_peers(None)  # type: ignore[arg-type]
 

@@ -96,9 +96,9 @@ def test_wrong_use_says_what_is_wrong(tmp_path: Path) -> None:
         (["invite", "--expires", "366d"], 2, "s are given, 1 to 31536000 s"),
         (["invite", "--expires", "999ms"], 2, "s are given, 1 to 31536000 s"),
         (["testnet", "1"], 2, "nodes: 1 is given, 2 to 256 are possible"),
-        (["chat", "x", "--json", "--bootstrap", "nowhere"], 2, "is not host:port"),
+        (["chat", "x", "--public", "--json", "--bootstrap", "nowhere"], 2, "is not host:port"),
         (["peek", "x", "--secret-file", str(none)], 1, f"--secret-file {none}: No such file"),
-        (["chat", "x", "--json", "--key-file", str(tmp_path)], 1, f"--key-file {tmp_path}: Is a directory"),
+        (["chat", "x", "--public", "--json", "--key-file", str(tmp_path)], 1, f"--key-file {tmp_path}: Is a directory"),
         (["id", "--key-file", str(short)], 2, f"--key-file {short}: 5 bytes are given, 32 bytes are needed"),
         (["id", "--key-file", str(tmp_path / "no" / "key")], 1, f"--key-file {tmp_path / 'no' / 'key'}: No such file"),
         (["peek", "x", "--secret-file", "secret\r"], 1, "--secret-file 'secret\\r': No such file"),
@@ -114,15 +114,15 @@ def test_wrong_use_says_what_is_wrong(tmp_path: Path) -> None:
         (["peek", "x", "--ticket-file", str(short)], 2, "--ticket-file: NAME is given as well"),
         (["ticket", "--secret-file", str(short)], 2, "--secret-file: NAME is needed as well"),
         (["ticket", 256 * "x"], 2, "name: 256 bytes, the limit is 255 bytes"),
-        (["chat", "x", "--history", "-1"], 2, 'delivery.history: "-1" is given'),
-        (["chat", "x", "--save-to", str(none)], 2, f"--save-to {none}: there is no such folder"),
+        (["chat", "x", "--public", "--history", "-1"], 2, 'delivery.history: "-1" is given'),
+        (["chat", "x", "--public", "--save-to", str(none)], 2, f"--save-to {none}: there is no such folder"),
         (["chat", "x", "--wait", "soon"], 2, "argument --wait: "),
         (["chat", "x", "--wait", "-1"], 2, "argument --wait: "),
         (["chat", "x", "--wait", "1M"], 2, "argument --wait: a number of seconds is needed, or a time as 30s or 5min"),
         (["testnet", "--port", "0"], 2, "port: 0 is given, 1 to 65535 are possible"),
         (["testnet", "--port", "70000"], 2, "port: 70000 is given, 1 to 65535 are possible"),
         (["id", "--topic", os.fsdecode(b"\xff")], 2, "name: the text has a lone surrogate"),
-        (["chat", os.fsdecode(b"\xff")], 2, "name: the text has a lone surrogate"),
+        (["chat", os.fsdecode(b"\xff"), "--public"], 2, "name: the text has a lone surrogate"),
     ):
         # A node that starts before the mistake is found stays on this machine.
         done = dtt_command(*arguments, DTT_BOOTSTRAP="127.0.0.1:1", DTT_CONFIG="lan=false")
@@ -200,7 +200,7 @@ def test_without_the_extra_there_are_plain_lines(testnet: dtt.Testnet) -> None:
     hide = (
         "import sys\nsys.modules.update(rich=None, prompt_toolkit=None)\nfrom dtt.cli import main\nsys.exit(main({!r}))"
     )
-    chat, peek = ["chat", "x", *here(testnet)], ["peek", "x", "--bootstrap", ",".join(testnet.bootstrap)]
+    chat, peek = ["chat", "x", "--public", *here(testnet)], ["peek", "x", "--public", "--bootstrap", ",".join(testnet.bootstrap)]
     for arguments, shown in ((chat, "* you are "), (peek, "slot\tsigned\tpublisher\taddresses")):
         done = subprocess.run(
             [sys.executable, "-c", hide.format(arguments)],
@@ -224,14 +224,13 @@ def test_chat_reads_any_input_to_its_end(testnet: dtt.Testnet, tmp_path: Path, f
     for source in (Path("/dev/null"), long, short):
         with source.open() as file:
             done = subprocess.run(
-                [*DTT, "chat", "x", *form, "--wait", "0.1", *here(testnet)],
+                [*DTT, "chat", "x", "--public", *form, "--wait", "0.1", *here(testnet)],
                 stdin=file,
                 capture_output=True,
                 text=True,
                 timeout=PATIENCE,
                 check=False,
             )
-        assert "no secret" in done.stderr
         assert "Traceback" not in done.stderr
         # A line that is not sent is an error: nobody was there to hear it, or it is too long, which is said at once.
         assert done.returncode == {Path("/dev/null"): 0, short: cli.NOBODY, long: 1}[source], done
@@ -319,7 +318,7 @@ def test_peek_shows_a_table_and_json(testnet: dtt.Testnet, secret_file: Path) ->
         assert "The slots of 'peeked at'" in by_ticket.stdout
         assert node.id.short() in by_ticket.stdout
         # Another secret is another topic.
-        assert node.id.short() not in dtt_command(*options, COLUMNS="120", DTT_CONFIG=PATIENT).stdout
+        assert node.id.short() not in dtt_command(*options, "--public", COLUMNS="120", DTT_CONFIG=PATIENT).stdout
 
 
 def test_chat_speaks_json_and_ends_with_its_input(testnet: dtt.Testnet, secret_file: Path) -> None:
@@ -483,7 +482,7 @@ def test_chat_in_a_terminal(testnet: dtt.Testnet, secret_file: Path, tmp_path: P
 
 def test_a_chat_runs_without_standard_streams(testnet: dtt.Testnet) -> None:
     """As some servers start programs. A socket would have their numbers."""
-    command = shlex.join([*DTT, "chat", "x", "--wait", "0", *here(testnet)])
+    command = shlex.join([*DTT, "chat", "x", "--public", "--wait", "0", *here(testnet)])
     for closed, shown in (("<&-", "* you are "), (">&-", ""), ("2>&-", "* you are "), ("<&- 2>&-", "* you are ")):
         done = subprocess.run(
             ["sh", "-c", f"{command} {closed}"],
@@ -495,7 +494,6 @@ def test_a_chat_runs_without_standard_streams(testnet: dtt.Testnet) -> None:
         )
         assert (done.returncode, "Traceback" in done.stderr) == (0, False), done
         assert done.stdout.startswith(shown), done
-        assert "no secret" not in done.stdout
 
 
 @pytest.mark.filterwarnings("ignore:This process .* is multi-threaded:DeprecationWarning")

@@ -21,7 +21,7 @@ def zeros(path: Path, size: int) -> str:
     return str(path)
 
 
-@pytest.mark.parametrize("words", ["--ticket-file", "name --secret-file", "name --key-file", "name --config"])
+@pytest.mark.parametrize("words", ["--ticket-file", "name --secret-file", "name --public --key-file", "name --public --config"])
 def test_a_huge_file_is_named_with_the_limit(tmp_path: Path, words: str) -> None:
     huge = zeros(tmp_path / "huge", 2 << 30)
     done = dtt_command("pub", "-m", "x", "--no-internet", "--no-lan", *words.split(), huge)
@@ -31,7 +31,7 @@ def test_a_huge_file_is_named_with_the_limit(tmp_path: Path, words: str) -> None
 
 def test_a_huge_file_of_certificates_is_named_with_the_limit(tmp_path: Path) -> None:
     huge = zeros(tmp_path / "huge", LIMIT + 1)
-    done = dtt_command("pub", "name", "-m", "x", "--no-internet", "--no-lan", DTT_CONFIG=f"ca_file={huge}")
+    done = dtt_command("pub", "name", "--public", "-m", "x", "--no-internet", "--no-lan", DTT_CONFIG=f"ca_file={huge}")
     assert f"{huge} is larger than the limit of {LIMIT} bytes" in done.stderr
 
 

@@ -64,7 +64,7 @@ def test_a_chat_begins_with_yesterdays_lines(testnet: dtt.Testnet, tmp_path: Pat
 
 
 def test_a_log_that_cannot_be_used_is_named(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    ended = dtt_command("chat", "x", "--log", str(tmp_path / "none" / "log"), *here(testnet))
+    ended = dtt_command("chat", "x", "--public", "--log", str(tmp_path / "none" / "log"), *here(testnet))
     assert ended.returncode != 0
     assert "log.path: " in ended.stderr
 

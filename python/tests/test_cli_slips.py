@@ -201,7 +201,7 @@ def test_flags_take_the_times_of_options() -> None:
 
 @pytest.mark.parametrize("flag", ["--relays", "--wait", "--config", "--bootstrap"])
 def test_an_error_has_no_token(flag: str) -> None:
-    errors = dtt_command("sub", "name", "--no-internet", "--no-lan", flag, RELAY).stderr
+    errors = dtt_command("sub", "name", "--public", "--no-internet", "--no-lan", flag, RELAY).stderr
     assert "token=***" in errors and "sesame" not in errors
 
 

@@ -88,8 +88,6 @@ def test_a_secret_of_any_bytes_stays_as_it_is(tmp_path: Path, capsys: pytest.Cap
 @pytest.mark.parametrize(
     ("content", "told"),
     [
-        (b"", "the file is empty, so there is no secret: whoever knows the topic's name"),
-        (b"\xef\xbb\xbf\r\n", "the file is empty"),
         ("café".encode("latin-1"), "the file is not UTF-8, so its bytes are the secret"),
         (b"secret ", "it has a space at its beginning, or at the end of a line; that counts"),
         (b"our \r\nsecret", "it has a space at its beginning, or at the end of a line"),

@@ -110,6 +110,9 @@ def has(command: Command, *item: str) -> Coroutine[Any, Any, None]:
     return command.until(lambda: list(item) in command.items)
 
 
+#: The id of the topic that 0.1.12 joins by the name "lobby" and the empty secret.
+LOBBY = "ec4b522112aa9cfadc038b9adc63d208f49f88d1298470efb375adbf05781974"
+
 _names = (f"n{number}" for number in itertools.count())
 
 
@@ -1022,6 +1025,21 @@ async def a_name_and_a_secret_make_a_topic(world: World) -> None:
     derived = await world.join(node, await do("derive", "team", "secret"))
     assert (await do("about", derived.name)).split(",")[0] == ids[0]
     assert await do("inspect", await do("managed", node.id)) == f",{node.id},false"
+
+
+@scenario
+async def an_empty_secret_is_refused_and_a_public_topic_has_a_ticket(world: World) -> None:
+    driver, node = world.driver, await world.node()
+    await driver.begin("join_name", next(_names), node.name, "lobby", "").fails(Code.INVALID_ARGUMENT, "it is empty")
+    await driver.begin("derive", "lobby", "").fails(Code.INVALID_ARGUMENT, "it is empty")
+
+    ticket = await driver.do("public", "lobby")
+    assert await driver.do("inspect", ticket) == "lobby,,false"
+    public = await world.join(node, ticket)
+    assert (await driver.do("about", public.name)).split(",")[0] == LOBBY
+
+    in_version_1 = await world.node("protocol=v1")
+    await driver.do("join_name", next(_names), in_version_1.name, "lobby", "")
 
 
 @scenario

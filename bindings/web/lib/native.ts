@@ -67,6 +67,7 @@ export const native: Omit<typeof declared, Classes | 'peek' | 'startTestnet' | '
   ticketOwner: (text) => immediate().ticketOwner(text),
   ticketIsInvitation: (text) => immediate().ticketIsInvitation(text),
   ticketFromSecret: (name, secret) => polled(whenLoaded(() => new Remote<string>(0, 'ticketFromSecret', String(name), secret))),
+  ticketOfPublicTopic: (name) => polled(whenLoaded(() => new Remote<string>(0, 'ticketOfPublicTopic', name))),
   unixMinute: () => Math.floor(Date.now() / 60_000),
   makeRotation: () => {
     throw fault('INVALID_ARGUMENT', 'rotation: a function is given, but a page takes only a SecretSchedule');

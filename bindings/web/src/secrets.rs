@@ -19,6 +19,11 @@ pub fn ticket_from_secret(name: &str, secret: &JsValue) -> Result<String> {
     Ok(text(Ticket::from_secret(name, &bytes("secret", secret)?)?))
 }
 
+#[wasm_bindgen(js_name = ticketOfPublicTopic)]
+pub fn ticket_of_public_topic(name: &JsValue) -> Result<String> {
+    Ok(text(Ticket::public_topic(bytes("name", name)?)?))
+}
+
 pub fn text(ticket: Ticket) -> String {
     ticket.to_text().to_string()
 }

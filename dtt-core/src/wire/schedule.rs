@@ -62,8 +62,11 @@ impl SecretSchedule {
     ///
     /// A program that starts again sets all changes before it joins, those of the past as well. While the topic is joined, a change has
     /// to be so early that no member has computed a key for its time. Otherwise it is refused. Stretching the secret takes some tens of
-    /// milliseconds.
+    /// milliseconds. An empty secret is refused too.
     pub fn change(&self, from: SystemTime, secret: &[u8]) -> Result<SystemTime> {
+        if secret.is_empty() {
+            return Err(Error::argument("secret", "it is empty, so the change would shut nobody out"));
+        }
         let from = from.duration_since(UNIX_EPOCH).map_err(|_| Error::argument("from", "it is before 1970"))?;
         let begins = from.as_secs().div_ceil(PERIOD) * PERIOD;
         let time = |seconds: u64| UNIX_EPOCH.checked_add(Duration::from_secs(seconds));
@@ -127,6 +130,12 @@ mod tests {
         }
         assert_ne!(key(&one, NOW + 3 * PERIOD), key(&two, NOW + 3 * PERIOD));
         assert_eq!(format!("{former:?}"), "SecretSchedule { minutes: [] }");
+    }
+
+    #[test]
+    fn a_change_to_an_empty_secret_is_refused() {
+        let error = SecretSchedule::new().change(at(NOW), b"").unwrap_err();
+        assert_eq!(error.to_string(), "secret: it is empty, so the change would shut nobody out");
     }
 
     #[test]

@@ -38,7 +38,12 @@ fn keys(vector: &Value) -> TopicKeys {
 #[test]
 fn names_and_secrets_give_roots_ids_and_secret_hashes() {
     for vector in vectors("keys") {
-        let keys = TopicKeys::from_secret(&bytes(&vector["name"]), &bytes(&vector["secret"]), None).unwrap();
+        let (name, secret) = (bytes(&vector["name"]), bytes(&vector["secret"]));
+        let keys = if secret.is_empty() {
+            TopicKeys::new(dtt_core::Ticket::public_topic(&name).unwrap().root().clone(), None)
+        } else {
+            TopicKeys::from_secret(&name, &secret, None).unwrap()
+        };
         assert_eq!(*keys.root().as_bytes(), bytes32(&vector["root"]));
         assert_eq!(keys.topic_id().hash(), bytes32(&vector["topic_id"]));
         assert_eq!(keys.secret_hash(), bytes32(&vector["secret_hash"]));

@@ -78,7 +78,7 @@ pub unsafe extern "C" fn dtt_node_spawn(
 ///
 /// Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A wrong
 /// secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
-/// dtt_node_join_ticket avoids.
+/// dtt_node_join_ticket avoids. Version 2 refuses an empty secret: see dtt_ticket_public_topic.
 ///
 /// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the
 /// first call. Closing one handle closes them all. Free each with dtt_topic_free.

@@ -60,6 +60,24 @@ pub unsafe extern "C" fn dtt_ticket_from_secret(
     })
 }
 
+/// Makes the ticket of the public topic with this name, which may have any bytes. A public topic has no secret, so
+/// whoever knows or guesses its name can read and publish. The call takes some tens of milliseconds. Free the ticket
+/// with dtt_string_free. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_ticket_public_topic(
+    name: *const u8,
+    name_len: usize,
+    out: *mut *mut c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let name = handle::bytes(name, name_len, "name")?;
+        let out = Out::new(out, "out")?;
+        give(&Ticket::public_topic(name)?, out);
+        Ok(())
+    })
+}
+
 /// Whether a text is a ticket. The message says what is wrong, and repeats at most one character of the text. Upper
 /// case and spaces around a ticket are fine, here and in every function that takes a ticket. Any thread. DTT_OK,
 /// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.

@@ -53,11 +53,24 @@ pub fn create_ticket(name: Option<String>) -> Outcome<RawTicket> {
 /// The ticket of the topic with this name and secret.
 #[uniffi::export]
 pub async fn ticket_of_secret(name: String, secret: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome<RawTicket> {
+    stretched(cancel, move || Ticket::from_secret(&name, &secret)).await
+}
+
+/// The ticket of the public topic with this name.
+#[uniffi::export]
+pub async fn ticket_of_public_topic(name: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome<RawTicket> {
+    stretched(cancel, move || Ticket::public_topic(name)).await
+}
+
+async fn stretched(
+    cancel: Option<Arc<RawCancel>>,
+    make: impl FnOnce() -> dtt_core::Result<Ticket> + Send + 'static,
+) -> Outcome<RawTicket> {
     /// Secrets are stretched one after another, since each needs 19 MiB for a moment.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
     run(cancel, async move {
         let _turn = ONE_AT_A_TIME.lock().await;
-        let made = spawn_blocking(move || Ticket::from_secret(&name, &secret)).await;
+        let made = spawn_blocking(make).await;
         made.map_err(|error| RawError::internal(error.to_string()))?.map(RawTicket::from).map_err(RawError::from)
     })
     .await

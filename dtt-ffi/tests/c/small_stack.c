@@ -150,6 +150,7 @@ static int destroyed_unacknowledged(void) {
     CALL(dtt_ticket_name, !dtt_ticket_name(ticket, &text, &error))                                                     \
     CALL(dtt_ticket_create, !dtt_ticket_create("new", &text, &error))                                                  \
     CALL(dtt_ticket_from_secret, !dtt_ticket_from_secret(bytes("stack"), 5, bytes("secret"), 6, &text, &error))        \
+    CALL(dtt_ticket_public_topic, !dtt_ticket_public_topic(bytes("stack"), 5, &text, &error))                          \
     CALL(second_node, (other = spawn_on(testnet)) != NULL)                                                             \
     CALL(dtt_node_join_ticket, !dtt_node_join_ticket(other, ticket, NULL, &far, &error))                               \
     CALL(dtt_topic_wait_joined, !dtt_topic_wait_joined(topic, JOIN_MS, &error))                                        \

@@ -135,6 +135,9 @@ public final class Driver {
             case "derive" -> {
                 return Ticket.ofSecret(name, words[1]).get().getText();
             }
+            case "public" -> {
+                return Ticket.publicTopic(name).get().getText();
+            }
             case "dial" -> topic.joinPeers(List.of(nodes.get(words[1]).address())).get();
             case "is_closed" -> {
                 return String.valueOf(nodes.get(name).isClosed());

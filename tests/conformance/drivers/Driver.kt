@@ -143,6 +143,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
             topics[words[0]] = node.join(Ticket.managed(node.id))
         }
         "derive" -> return Ticket.ofSecret(words[0], words[1]).text
+        "public" -> return Ticket.publicTopic(words[0]).text
         "dial" -> topic().joinPeers(listOf(nodes.getValue(words[1]).address()))
         "is_closed" -> return "${nodes.getValue(words[0]).isClosed}"
         "testnet", "serve" -> return "impossible"

@@ -196,6 +196,7 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "join_id": topics[words[0]] = try await nodes[words[1]].join(topicId: TopicId(hex: words[2]), secret: Data(words[3].utf8))
     case "create_topic": topics[words[0]] = try await nodes[words[1]].join(Ticket.managed(owner: nodes[words[1]].id))
     case "derive": return try await Ticket(name: words[0], secret: words[1]).text
+    case "public": return try await Ticket.publicTopic(words[0]).text
     case "dial": try await topic.joinPeers([nodes[words[1]].address()])
     case "is_closed": return "\(nodes[words[0]].isClosed)"
     case "testnet", "serve": return "impossible"

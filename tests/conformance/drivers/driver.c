@@ -772,6 +772,8 @@ static dtt_status_t execute(command_t *command, char **text) {
         status = create_topic(command, get(NODE, words[1]));
     } else if (is(command, "derive")) {
         TRY(dtt_ticket_from_secret, (const uint8_t *)words[0], strlen(words[0]), (const uint8_t *)words[1], strlen(words[1]), text);
+    } else if (is(command, "public")) {
+        TRY(dtt_ticket_public_topic, (const uint8_t *)words[0], strlen(words[0]), text);
     } else if (is(command, "is_closed")) {
         fputs(flag(dtt_node_is_closed(get(NODE, words[0]))), command->value);
     } else if (is(command, "testnet")) {

@@ -258,6 +258,7 @@ private:
             return std::to_string(unix_ms(begins));
         }
         if (verb == "derive") return dtt::ticket::from_secret(name, words[1]).text();
+        if (verb == "public") return dtt::ticket::public_topic(name).text();
         if (verb == "is_closed") return flag(nodes_[name].is_closed());
         if (verb == "testnet") return "impossible";
         if (verb == "cursor") return std::to_string(topics_[name].cursor_before(std::stoull(words[1])));

@@ -261,6 +261,8 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		return "", err
 	case "derive":
 		return dtt.TicketFromSecret(words[0], words[1])
+	case "public":
+		return dtt.PublicTopicTicket(words[0])
 	case "is_closed":
 		_, err := get[*dtt.Node](words[0]).Addresses()
 		return strconv.FormatBool(errors.Is(err, dtt.ErrClosed)), nil

@@ -176,6 +176,8 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             topics[topic] = await nodes[node].join(name, secret=secret)
         case ["derive", name, secret]:
             return dtt.Ticket.from_secret(name, secret)
+        case ["public", name]:
+            return dtt.Ticket.public_topic(name)
         case ["create_topic", topic, node]:
             topics[topic] = await nodes[node].create_topic()
         case ["join_with", topic, node, ticket, max_payload, timeout, start, secret]:

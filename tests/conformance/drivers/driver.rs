@@ -239,6 +239,7 @@ impl Driver {
                 self.topics.put(new, self.nodes.get(node).join(name, secret, JoinOptions::default()).await?)
             }
             ["derive", name, secret] => return Ok(Ticket::from_secret(name, secret.as_bytes())?.to_text().to_string()),
+            ["public", name] => return Ok(Ticket::public_topic(name)?.to_text().to_string()),
             ["create_topic", name, node] => {
                 self.topics.put(name, self.nodes.get(node).create_topic(JoinOptions::default()).await?)
             }

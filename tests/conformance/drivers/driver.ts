@@ -163,6 +163,8 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return;
     case 'derive':
       return Ticket.fromSecret(name, first);
+    case 'public':
+      return Ticket.publicTopic(name);
     case 'dial':
       return topic.joinPeers([nodes[first].address]);
     case 'is_closed':

@@ -12,9 +12,21 @@ extension Ticket {
     /// The ticket of the topic that `Node.join` joins by this name and secret.
     /// It takes some tens of milliseconds, since the secret is stretched.
     ///
-    /// - Throws: ``DttError`` of the kind `invalidArgument` if the name has more than 255 bytes in UTF-8, or control characters.
+    /// - Throws: ``DttError`` of the kind `invalidArgument` if the secret is empty, or the name has control characters or more than
+    ///   255 bytes in UTF-8.
     public init(name: String, secret: String) async throws {
         self = try await native { try await ticketOfSecret(name: name, secret: Data(secret.utf8), cancel: $0) }
+    }
+
+    /// The ticket of the public topic with this name. A public topic has no secret, so whoever knows or guesses its name can read and
+    /// publish. It takes some tens of milliseconds.
+    public static func publicTopic(_ name: String) async throws -> Ticket {
+        try await publicTopic(Data(name.utf8))
+    }
+
+    /// The ticket of a public topic whose name has any bytes.
+    public static func publicTopic(_ name: Data) async throws -> Ticket {
+        try await native { try await ticketOfPublicTopic(name: name, cancel: $0) }
     }
 
     /// The ticket of a new topic, which nobody can guess.

@@ -45,13 +45,15 @@ impl Node {
     /// wrong secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds,
     /// which [`Node::join_ticket`] avoids.
     ///
+    /// Version 2 refuses an empty secret. Join a topic that is meant for everybody by [`Ticket::public_topic`].
+    ///
     /// Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
     /// the first call. Closing one handle closes them all. If that join names a log, it has to be the open topic's.
     ///
     /// # Errors
     ///
-    /// - `InvalidArgument`: an option is invalid, the topic is open with another rotation, log or `log.reader`, or the
-    ///   log cannot be opened, as when another process has it ([`Error::is_log_locked`]).
+    /// - `InvalidArgument`: the secret is empty, an option is invalid, the topic is open with another rotation, log or
+    ///   `log.reader`, or the log cannot be opened, as when another process has it ([`Error::is_log_locked`]).
     /// - `Timeout`: no neighbor came within the timeout.
     /// - `System`: no thread can be started, or the stored access list of a managed topic is unusable.
     /// - `Closed`: the node is closed.

@@ -35,8 +35,22 @@ impl Root {
     /// People type secrets, and a guess can be tried against the DHT. So the secret is stretched with Argon2id: one
     /// call needs 19 MiB of memory and tens of milliseconds. Do not call it on a thread that must not wait.
     ///
-    /// Fails if the secret has 4 GiB or more, or if there is no memory.
+    /// Fails if the secret is empty, as an unset variable is, if it has 4 GiB or more, or if there is no memory.
     pub fn from_secret(name: &[u8], secret: &[u8]) -> Result<Self> {
+        if secret.is_empty() {
+            let problem = "it is empty, so whoever knows the topic's name could join; give a secret, or join a public \
+                           topic by its ticket (Ticket.public_topic)";
+            return Err(Error::argument("secret", problem));
+        }
+        Self::derive(name, secret)
+    }
+
+    /// The root of the public topic with this name, which has the empty secret. It costs as much as [`Root::from_secret`].
+    pub(super) fn public_topic(name: &[u8]) -> Result<Self> {
+        Self::derive(name, b"")
+    }
+
+    fn derive(name: &[u8], secret: &[u8]) -> Result<Self> {
         let stretched = stretch(name, secret)?;
         let length = (name.len() as u64).to_le_bytes();
         let input = Zeroizing::new([&length[..], name, &*stretched].concat());
@@ -124,7 +138,7 @@ mod tests {
         assert_ne!(base, root(b"names", b"ecret"));
         assert_ne!(base, root(b"nam", b"esecret"));
         assert_ne!(base, root(b"other", b"secret"));
-        assert_ne!(base, root(b"name", b""));
+        assert_ne!(base, Root::public_topic(b"name").unwrap());
         assert_ne!(Root::random(), Root::random());
     }
 

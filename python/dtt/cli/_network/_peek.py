@@ -8,13 +8,13 @@ import json
 import sys
 
 import dtt
-from dtt.cli._shared import _configs, _files, _options
+from dtt.cli._shared import _configs, _files
 from dtt.cli._shared._printable import printable
 
 
 async def run(options: argparse.Namespace) -> int:
     """Shows the slots, newest first."""
-    (name, secret), config = _options.topic(options), _configs.topics(options)
+    (name, secret), config = _configs.named_topic(options), _configs.topics(options)
     slots = await dtt.peek(name, secret=secret, protocol=config.protocol, dht=config.dht)
     if options.json:
         print(json.dumps([_as_json(slot) for slot in slots]))

@@ -12,7 +12,7 @@ from dtt.cli._shared import _ids, _key_file, _notices, _options
 
 TICKET = """\
 Print the ticket of a new topic. Keep it secret: whoever has it can join. With --secret-file, print the ticket of the topic with
-that name and secret."""
+that name and secret, and with --public that of the topic without a secret."""
 TICKET_EXAMPLE = 'dtt ticket "Book club"'
 ID = "Print the id of the key in --key-file. Without that option, print the id of a new key that is not saved."
 ID_EXAMPLE = "dtt id --key-file node.key"
@@ -39,16 +39,18 @@ def add_id(commands: Any) -> None:
 
 
 def run_ticket(options: argparse.Namespace) -> int:
-    secret = _options.secret(options.secret_file)
-    if secret is None:
+    secret = _options.given_secret(options)
+    if secret is None and not options.public:
         ticket = dtt.Ticket.create(options.name)
         if options.name is not None:
             print("dtt: this is a new topic; with --secret-file it is the one of that secret", file=sys.stderr)
     elif options.name is None:
-        raise dtt.InvalidArgumentError("--secret-file: NAME is needed as well")
+        option = "--public" if options.public else "--secret-file"
+        raise dtt.InvalidArgumentError(f"{option}: NAME is needed as well")
     else:
         _notices.tell_hidden("NAME", options.name)
-        ticket = dtt.Ticket.from_secret(options.name, secret)
+        topic, secret = _options.in_version_2(options, options.name, secret)
+        ticket = topic if isinstance(topic, dtt.Ticket) else dtt.Ticket.from_secret(topic, secret or b"")
     print(json.dumps({"ticket": str(ticket)}) if options.json else ticket)
     return 0
 

@@ -34,7 +34,8 @@ class LogCheck(NamedTuple):
 def run(options: argparse.Namespace) -> int:
     """Reads a topic's log from its beginning to its end."""
     _session.exit_on_signals()
-    ticket, topic_id = _offline.identify(*_options.topic(options))
+    name, secret = _options.topic(options)
+    ticket, topic_id = _offline.identify(*_options.in_version_2(options, name, secret))
     path = Path(options.log) if options.log else _chat_log.of_topic(topic_id)
     cursor = None
     if options.action == "backup":

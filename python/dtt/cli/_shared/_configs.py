@@ -56,6 +56,14 @@ def topics(options: argparse.Namespace) -> dtt.TopicConfig:
     return _config(options).topics
 
 
+def named_topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
+    """A name with its secret, or a ticket. Only protocol version 1 takes an empty secret."""
+    name, secret = _options.topic(options)
+    if secret == b"" and topics(options).protocol == "v1":
+        return name, secret
+    return _options.in_version_2(options, name, secret)
+
+
 def network(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
     """The options of the DHT and the relays."""
     config = _config(options, **defaults)

@@ -159,7 +159,7 @@ def add_topic(parser: argparse.ArgumentParser, word: str | None = None) -> None:
         shared.add_argument("words", metavar="NAME", nargs="*", help=f"{help}; --ticket-file takes its place")
         parser.set_defaults(word=word)
     _add_file(shared, "ticket", "a ticket, in place of NAME and the secret")
-    _add_file(shared, "secret", "the topic's secret (default: empty)")
+    add_secret(shared)
 
 
 def word_after_topic(options: argparse.Namespace) -> str:
@@ -183,7 +183,7 @@ def word_after_topic(options: argparse.Namespace) -> str:
 
 
 def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
-    """A name with its secret, or a ticket."""
+    """A name with its secret, or a ticket. The secret may be empty: see :func:`in_version_2`."""
     if options.ticket_file is not None:
         if options.name is not None:
             raise dtt.InvalidArgumentError("--ticket-file: NAME is given as well, but one of them is enough")
@@ -194,16 +194,41 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
         if options.secret_file is None and _holds_ticket(options.name):
             path = _files.shown(options.name)
             raise dtt.InvalidArgumentError(
-                f"NAME: the file {path} holds a ticket, but as a name it means another topic, which anybody can join; "
+                f"NAME: the file {path} holds a ticket, but as a name it means another topic; "
                 f"write --ticket-file {path}"
             )
         _notices.tell_hidden("NAME", options.name)
-        return options.name, secret(options.secret_file) or b""
+        return options.name, given_secret(options) or b""
     else:
         found = options.name
     if options.secret_file is not None:
         raise dtt.InvalidArgumentError("--secret-file: a ticket needs no secret")
+    if options.public:
+        raise dtt.InvalidArgumentError("--public: a ticket is given, but this option is for a NAME")
     return found, None
+
+
+def given_secret(options: argparse.Namespace) -> bytes | None:
+    """The secret in ``--secret-file``, if that option is given."""
+    if options.public and options.secret_file is not None:
+        raise dtt.InvalidArgumentError("--public: --secret-file is given as well, but a public topic has no secret")
+    return secret(options.secret_file)
+
+
+def in_version_2(
+    options: argparse.Namespace, name: str | dtt.Ticket, secret: bytes | None
+) -> tuple[str | dtt.Ticket, bytes | None]:
+    """In protocol version 2, a name without a secret needs ``--public``, and then stands for a ticket."""
+    if isinstance(name, dtt.Ticket) or secret:
+        return name, secret
+    if options.public:
+        return dtt.Ticket.public_topic(name), None
+
+    remedy = "if whoever knows NAME should be able to join, give --public"
+    if options.secret_file is None:
+        raise dtt.InvalidArgumentError(f"--secret-file is needed with NAME; {remedy}")
+    path = _files.shown(options.secret_file)
+    raise dtt.InvalidArgumentError(f"--secret-file {path}: the file is empty; {remedy} instead")
 
 
 def _holds_ticket(name: str) -> bool:
@@ -370,6 +395,7 @@ def _add_file(parser: Any, what: str, text: str) -> None:
 
 def add_secret(parser: argparse.ArgumentParser) -> None:
     _add_file(parser, "secret", "the topic's secret")
+    parser.add_argument("--public", action="store_true", help="the topic has no secret: whoever knows NAME can join")
 
 
 def add_password(parser: argparse.ArgumentParser) -> None:
@@ -409,11 +435,7 @@ def secret(path: str | None) -> bytes | None:
                 f"{option}: the file is not UTF-8, so its bytes are the secret; the same text in UTF-8 is another one"
             )
         return as_it_is
-    if not text:
-        _notices.tell(
-            f"{option}: the file is empty, so there is no secret: whoever knows the topic's name finds you and can talk"
-        )
-    elif text.encode() != as_it_is:
+    if text and text.encode() != as_it_is:
         _notices.tell(f"{option}: the secret is the file's text; its encoding and its line ends do not count")
     if _files.A_TICKET.search(text) is not None:
         _notices.tell(

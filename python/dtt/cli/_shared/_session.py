@@ -23,7 +23,6 @@ from dtt.cli._shared import (
     _nodes,
     _notices,
     _offline,
-    _options,
     _outbox,
     _signals,
 )
@@ -39,9 +38,9 @@ if TYPE_CHECKING:
 
 
 def access(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
-    """A name with its secret, or a ticket. Warns if there is no secret."""
-    name, secret = _options.topic(options)
-    if secret == b"" and options.secret_file is None:
+    """A name with its secret, or a ticket. Warns if a topic of protocol version 1 has no secret."""
+    name, secret = _configs.named_topic(options)
+    if secret == b"" and not options.public:
         _notices.tell("no secret: whoever knows the topic's name finds you and can talk (--secret-file)")
     return name, secret
 

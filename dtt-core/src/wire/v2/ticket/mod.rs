@@ -94,10 +94,22 @@ impl Ticket {
 
     /// The ticket of a topic with a name and a secret. The ticket has the name, too. This takes as long as
     /// [`Root::from_secret`]. Names that [`Ticket::with_name`] refuses need [`Ticket::new`].
+    ///
+    /// An empty secret is refused: see [`Ticket::public_topic`].
     pub fn from_secret(name: &str, secret: &[u8]) -> Result<Self> {
         let name = checked_name(name)?;
         let root = Root::from_secret(name.as_deref().unwrap_or_default().as_bytes(), secret)?;
         Ok(Self { name, ..Self::new(root) })
+    }
+
+    /// The ticket of the public topic with this name, which may have any bytes. A public topic has no secret, so
+    /// **whoever knows or guesses its name can read and publish.** This takes as long as [`Root::from_secret`].
+    ///
+    /// The ticket has the name too, unless [`Ticket::with_name`] would refuse that name.
+    pub fn public_topic(name: impl AsRef<[u8]>) -> Result<Self> {
+        let name = name.as_ref();
+        let shown = str::from_utf8(name).ok().filter(|name| Self::is_name(name));
+        Ok(Self { name: shown.map(str::to_owned), ..Self::new(Root::public_topic(name)?) })
     }
 
     /// Gives the ticket a name for people to see: at most 255 bytes, without control characters. No bytes are no name.

@@ -223,3 +223,11 @@ fn the_longest_invitation_is_read_back_and_its_keys_depend_on_the_owner() {
         assert_ne!(root.expand("log"), invitation.root.expand("log"));
     }
 }
+
+#[test]
+fn a_public_topic_has_any_name_and_its_ticket_shows_a_readable_one() {
+    assert_eq!(Ticket::public_topic("lobby").unwrap().name(), Some("lobby"));
+    for name in [&b"\xff"[..], b"two\nlines", &[b'x'; Ticket::MAX_NAME_BYTES + 1]] {
+        assert_eq!(Ticket::public_topic(name).unwrap().name(), None);
+    }
+}

@@ -70,7 +70,7 @@ public class Node private constructor(
      *
      * Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A
      * wrong secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds,
-     * which joining by a ticket avoids.
+     * which joining by a ticket avoids. Version 2 refuses an empty secret: see [Ticket.publicTopic].
      *
      * Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of
      * the first call. Closing one handle closes them all.

@@ -42,7 +42,7 @@ public class Ticket internal constructor(public val text: String) {
          * The ticket of the topic that [Node.join] joins by this name and secret. It takes some tens of milliseconds, since
          * the secret is stretched.
          *
-         * @throws DttException `INVALID_ARGUMENT` if the name has more than 255 bytes in UTF-8, or control characters
+         * @throws DttException `INVALID_ARGUMENT` if the secret is empty, or the name has control characters or more than 255 bytes in UTF-8
          */
         public suspend fun ofSecret(name: String, secret: String): Ticket {
             prepare()
@@ -52,6 +52,26 @@ public class Ticket internal constructor(public val text: String) {
         /** For Java: the ticket of the topic with this name and secret. */
         @SinceKotlin("99.0") @JvmStatic @JvmName("ofSecret")
         public fun ofSecretForJava(name: String, secret: String): CompletableFuture<Ticket> = future { ofSecret(name, secret) }
+
+        /**
+         * The ticket of the public topic with this name. A public topic has no secret, so whoever knows or guesses its name can read
+         * and publish. It takes some tens of milliseconds.
+         */
+        public suspend fun publicTopic(name: String): Ticket = publicTopic(utf8("name", name))
+
+        /** The ticket of a public topic whose name has any bytes. */
+        public suspend fun publicTopic(name: ByteArray): Ticket {
+            prepare()
+            return native { ticketOfPublicTopic(name, null) }
+        }
+
+        /** For Java: the ticket of the public topic with this name. Whoever knows or guesses the name can read and publish. */
+        @SinceKotlin("99.0") @JvmStatic @JvmName("publicTopic")
+        public fun publicTopicForJava(name: String): CompletableFuture<Ticket> = future { publicTopic(name) }
+
+        /** For Java: the ticket of a public topic whose name has any bytes. */
+        @SinceKotlin("99.0") @JvmStatic @JvmName("publicTopic")
+        public fun publicTopicForJava(name: ByteArray): CompletableFuture<Ticket> = future { publicTopic(name) }
 
         /**
          * The ticket of a new topic, which nobody can guess.

@@ -1,0 +1,63 @@
+"""The command opens no topic, and leaves no ticket, to people for whom it is not meant."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from test_cli import dtt_command, here
+
+import dtt
+from dtt import blocking
+
+#: None of them can reach the network, even if it fails to refuse.
+OFFLINE = {"DTT_BOOTSTRAP": "127.0.0.1:1", "DTT_CONFIG": "lan=false"}
+
+
+@pytest.mark.parametrize("command", ["pub -m x", "chat", "peek", "log export"])
+def test_a_name_needs_a_secret(command: str) -> None:
+    done = dtt_command(*command.split(), "lobby", **OFFLINE)
+    assert done.returncode == 2
+    assert "--secret-file is needed with NAME" in done.stderr
+    assert "--public" in done.stderr
+
+
+@pytest.mark.parametrize("command", ["sub", "ticket"])
+@pytest.mark.parametrize("content", [b"", b"\xef\xbb\xbf\r\n"])
+def test_an_empty_file_is_no_secret(tmp_path: Path, command: str, content: bytes) -> None:
+    path = tmp_path / "secret"
+    path.write_bytes(content)
+    done = dtt_command(command, "lobby", "--secret-file", str(path), **OFFLINE)
+    assert (done.returncode, done.stdout) == (2, "")
+    assert f"--secret-file {path}: the file is empty" in done.stderr
+
+
+def test_public_goes_with_a_name_alone(tmp_path: Path) -> None:
+    path = tmp_path / "secret"
+    path.write_text("sesame")
+    for arguments, problem in (
+        (["sub", "lobby", "--secret-file", str(path)], "--secret-file is given as well"),
+        (["sub", str(dtt.Ticket.create())], "a ticket is given"),
+        (["ticket"], "NAME is needed as well"),
+    ):
+        done = dtt_command(*arguments, "--public", **OFFLINE)
+        assert done.returncode == 2
+        assert f"--public: {problem}" in done.stderr
+
+
+def test_the_log_of_a_public_topic_opens(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    ticket = dtt.Ticket(dtt_command("ticket", "lobby", "--public").stdout)
+    assert ticket == dtt.Ticket.public_topic("lobby")
+
+    log = tmp_path / "log"
+    with blocking.Node(testnet.node_config()) as node, node.join(ticket, log=log) as topic:
+        topic.broadcast("hello")
+    exported = dtt_command("log", "export", "lobby", "--public", "--log", str(log))
+    assert json.loads(exported.stdout)["text"] == "hello"
+
+
+def test_version_1_only_warns_of_a_missing_secret(testnet: dtt.Testnet) -> None:
+    done = dtt_command("chat", "lobby", "--wait", "0", *here(testnet), DTT_CONFIG="protocol=v1")
+    assert done.returncode == 0
+    assert "no secret: whoever knows the topic's name" in done.stderr
