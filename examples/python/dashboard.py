@@ -3,7 +3,7 @@
 usage: dashboard.py sensor TICKET-FILE KEY      publishes each line of its input as a reading of KEY, such as kitchen/temp
        dashboard.py display TICKET-FILE         prints the newest value of each key, and each reading once
 
-Make a ticket, and give each program a copy in a folder of its own:     (umask 077; dtt ticket > house.ticket)
+Make a ticket, and give each program a copy in a folder of its own:     dtt ticket > house.ticket
 Each program keeps its key and its log there. A sensor's log holds the readings until the display is back.
 """
 

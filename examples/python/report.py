@@ -2,7 +2,7 @@
 
 usage: report.py TICKET-FILE TEXT [SECONDS]        SECONDS is how long it waits for a keeper: 30 by default
 
-Make a ticket, and leave a keeper running:     (umask 077; dtt ticket > jobs.ticket); dtt keep --dir keeper jobs.ticket
+Make a ticket, and leave a keeper running:     dtt ticket > jobs.ticket; dtt keep --dir keeper jobs.ticket
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@ changes when they meet again.
 
 usage: shared_list.py TICKET-FILE NAME
 
-One of you makes the ticket, and gives the file to the others:     (umask 077; dtt ticket > family.ticket)
+One of you makes the ticket, and gives the file to the others:     dtt ticket > family.ticket
 The list is kept beside it, in family.log. What you type goes onto the list, except:
 
 /done 2         ticks number 2 off. /undo 2 takes that back

@@ -2,7 +2,7 @@
 
 usage: team_drop.py TICKET-FILE NAME
 
-One of you makes the ticket, and gives the file to the others:     (umask 077; dtt ticket > team.ticket)
+One of you makes the ticket, and gives the file to the others:     dtt ticket > team.ticket
 The chat begins with the last lines, also those that were said while you were away. What you type is said to all, except:
 
 /who            shows who is there

@@ -3,7 +3,7 @@
 usage: work_queue.py submit TICKET-FILE
        work_queue.py work TICKET-FILE PROGRAM [ARGUMENT ...]
 
-Make a ticket once, and copy the file to all machines:     (umask 077; dtt ticket > lab.ticket)
+Make a ticket once, and copy the file to all machines:     dtt ticket > lab.ticket
 
 submit reads a job from each line of its input, and prints the results as they come. It ends when its input has ended and all jobs
 are done. It keeps the jobs in lab.jobs, beside the ticket. So you can end it and start it again at any time. These lines are

@@ -16,7 +16,7 @@ from typing import Any
 import dtt
 from dtt import _wait, blocking
 from dtt.cli._scripts import _given_ids
-from dtt.cli._shared import _content, _ids, _job, _key_file, _options, _session, _system
+from dtt.cli._shared import _content, _ids, _job, _key_file, _options, _session, _streams, _system
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, REFUSED, Failed
 from dtt.cli._shared._job import Host, Job, Turns, patiently
@@ -30,6 +30,8 @@ MAX_GRANT, MAX_KEYS = 256, 1024
 
 def run(options: argparse.Namespace) -> int:
     """Runs one of them."""
+    if options.command in ("create", "invite", "accept"):
+        _streams.make_output_private()
     if options.command == "create":
         print(dtt.Ticket.managed(_key_file.key(options.key_file).id, options.name))
         return 0

@@ -8,7 +8,7 @@ import sys
 from typing import Any
 
 import dtt
-from dtt.cli._shared import _ids, _key_file, _notices, _options
+from dtt.cli._shared import _ids, _key_file, _notices, _options, _streams
 
 TICKET = """\
 Print the ticket of a new topic. Keep it secret: whoever has it can join. With --secret-file, print the ticket of the topic with
@@ -39,6 +39,7 @@ def add_id(commands: Any) -> None:
 
 
 def run_ticket(options: argparse.Namespace) -> int:
+    _streams.make_output_private()
     secret = _options.given_secret(options)
     if secret is None and not options.public:
         ticket = dtt.Ticket.create(options.name)

@@ -13,6 +13,8 @@ from typing import Any
 #: How often a command with nothing to print checks that its output has a reader, in seconds.
 READER_POLL_INTERVAL = 0.5
 
+_GROUP_AND_OTHERS = stat.S_IRWXG | stat.S_IRWXO
+
 
 def prepare(closed_is_error: bool = False) -> None:
     """Sets up the streams. With ``closed_is_error``, using a closed input or output fails."""
@@ -85,3 +87,31 @@ def check_reader() -> None:
             poll.register(sys.stdout, select.POLLOUT)
             if any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0)):
                 raise BrokenPipeError
+
+
+def make_output_private() -> None:
+    """For a command that prints a ticket. The shell's ``>`` creates a file that other users can usually read.
+
+    Raises OSError if the output is a file that stays open to others. On Windows, a file has the rights of its folder.
+    """
+    if sys.platform == "win32":
+        return
+    try:
+        descriptor = sys.stdout.fileno()
+    except io.UnsupportedOperation:
+        # A program that calls the command's main function has replaced the stream, and no file gets the output.
+        return
+    mode = os.fstat(descriptor).st_mode
+    if not stat.S_ISREG(mode) or not mode & _GROUP_AND_OTHERS:
+        return
+
+    reason = "its file system ignores modes"
+    try:
+        os.fchmod(descriptor, mode & stat.S_IRWXU)
+    except OSError as error:
+        reason = error.strerror or str(error)
+    if os.fstat(descriptor).st_mode & _GROUP_AND_OTHERS:
+        raise OSError(
+            f"the output is a file that other users may read, and it cannot be made private: {reason}; "
+            "write to another file, or through '| cat > FILE' if that is intended"
+        )
