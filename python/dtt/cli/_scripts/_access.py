@@ -16,7 +16,7 @@ from typing import Any
 import dtt
 from dtt import _wait, blocking
 from dtt.cli._scripts import _given_ids
-from dtt.cli._shared import _content, _ids, _job, _key_file, _options, _session, _streams, _system
+from dtt.cli._shared import _content, _ids, _job, _key_file, _options, _session, _streams, _system, _table
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, REFUSED, Failed
 from dtt.cli._shared._job import Host, Job, Turns, patiently
@@ -349,4 +349,4 @@ def _print(fields: dict[str, str | None], as_json: bool, console: Console) -> No
     if as_json:
         console.write(_content.json_line(fields))
     else:
-        console.print("\t".join(printable(field or "") for field in fields.values()))
+        console.print(_table.line(field or "" for field in fields.values()))

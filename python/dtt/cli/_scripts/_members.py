@@ -8,11 +8,10 @@ from dataclasses import dataclass
 
 import dtt
 from dtt import blocking
-from dtt.cli._shared import _content, _job, _session
+from dtt.cli._shared import _content, _job, _session, _table
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, Failed
 from dtt.cli._shared._job import Job, Turns
-from dtt.cli._shared._printable import printable
 
 #: How long members may take to say who they are, in seconds.
 SAYS = 10
@@ -40,7 +39,7 @@ class ListMembers(Job):
                 console.write(_content.json_line(_as_json(member)))
             else:
                 columns = (str(member.id), member.nick, member.status.decode(errors="replace"))
-                console.print("\t".join(map(printable, columns)))
+                console.print(_table.line(columns))
 
 
 def _members(topic: blocking.Topic, wait: float) -> list[dtt.Member]:

@@ -14,7 +14,7 @@ from typing import NamedTuple, cast
 
 import dtt
 from dtt import _dtt
-from dtt.cli._shared import _formula_errors, _ids, _options
+from dtt.cli._shared import _formula_errors, _ids, _options, _table
 
 ROLES = ("owner", "admin", "writer", "reader", "removed")
 
@@ -407,7 +407,7 @@ def _cells(line: str, separator: str | None) -> list[str]:
     # A spreadsheet that has not split the line saves all of it as one quoted cell.
     if len(cells) == 1:
         cells = cells[0].split(separator)
-    return [cell.strip() for cell in cells]
+    return [_table.unguarded(cell.strip()).strip() for cell in cells]
 
 
 def _cell(cells: list[str], place: int) -> str:

@@ -7,7 +7,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from dtt.cli._keeper._contacts.table import Members, Row
-from dtt.cli._shared import _amounts, _content, _files, _notices
+from dtt.cli._shared import _amounts, _content, _files, _notices, _table
 from dtt.cli._shared._exit import TROUBLE, Failed
 from dtt.cli._shared._printable import printable
 
@@ -64,8 +64,9 @@ def _line(topic: str, row: Row, now: int) -> str:
         facts += ", came once"
 
     # Anyone can take any nick, so a nick must not pass for a name from the access list.
-    name = row.name or (f'"{row.nick}"' if row.nick else "-")
-    return "\t".join(map(printable, (topic, row.id, _files.without_secrets(name), state, facts)))
+    is_nick = not row.name and bool(row.nick)
+    name = _table.cell(_files.without_secrets(row.name or row.nick or "-"), is_quoted=is_nick)
+    return "\t".join((_table.cell(topic), _table.cell(row.id), name, state, facts))
 
 
 def _as_json(row: Row) -> dict[str, object]:
