@@ -79,10 +79,12 @@ impl Setting for Relays {
 choices! {
     /// How a node looks up peer addresses that are not in DHT records.
     AddressLookups, by default Default {
-        /// iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
+        /// By n0's address service, unless the node has relays of its own. Such a node tries a peer at those relays instead.
         Default = "default",
         /// Not at all: the node dials peers only at the addresses in their records.
         Disabled = "disabled",
+        /// By n0's address service, even with relays of its own. Nodes of other implementations are found through that service.
+        Always = "always",
     }
 }
 
@@ -99,8 +101,8 @@ settings! {
     NodeConfig, NodeConfigBuilder builds NodeConfig = std::convert::identity;
     Node ""
     copy {
-        /// How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not
-        /// at all (`disabled`). These services also publish this node's addresses.
+        /// Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+        /// `default`, it does unless `relays` is a list of URLs.
         address_lookups: AddressLookups = "default";
         /// Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that
         /// feature.

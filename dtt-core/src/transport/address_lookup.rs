@@ -1,12 +1,14 @@
 //! The services in which an endpoint looks its peers up.
 
-use futures_util::StreamExt;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
 use iroh::{
-    Endpoint, EndpointId, TransportAddr,
+    Endpoint, EndpointAddr, EndpointId, TransportAddr,
     address_lookup::{AddressLookup, AddressLookupBuilder, AddressLookupBuilderError, EndpointData, Error, Item},
 };
 
-use super::relay_choice::RelayChoice;
+use super::{AddressBook, relay_choice::RelayChoice};
 use crate::base::platform::LookupStream;
 
 /// A lookup service, and the node's relays. The service gets no relay's token. A node without relays hears of none from it, since an
@@ -37,6 +39,22 @@ impl<T: AddressLookupBuilder> AddressLookupBuilder for BuildLookup<T> {
     fn into_address_lookup(self, endpoint: &Endpoint) -> Result<impl AddressLookup, AddressLookupBuilderError> {
         let relays = self.1;
         self.0.into_address_lookup(endpoint).map(|service| Lookup(service, relays))
+    }
+}
+
+/// Stands in for the address service on a node with relays of its own. A peer without a known address most likely uses one of them.
+#[derive(Debug)]
+pub(crate) struct AtOwnRelays(pub(crate) Arc<AddressBook>, pub(crate) RelayChoice);
+
+impl AddressLookup for AtOwnRelays {
+    fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {
+        let Self(book, relays) = self;
+        if !book.addresses(id).is_empty() {
+            return None;
+        }
+        let addresses = relays.own_relays().configs().map(|relay| TransportAddr::Relay(relay.url.clone()));
+        let item = Item::new(EndpointAddr::from_parts(id, addresses).into(), "own relays", None);
+        Some(Box::pin(stream::iter([Ok(item)])))
     }
 }
 

@@ -48,7 +48,7 @@ pub(crate) use self::port_mapping::keep_upnp_mapping;
 pub use self::tunnels::address as tunnel_address;
 pub(crate) use self::{
     address_book::{AddressBook, to_transport},
-    address_lookup::{BuildLookup, Lookup},
+    address_lookup::{AtOwnRelays, BuildLookup, Lookup},
     addresses::{Addresses, to_hints},
     duplicate_key::{DuplicateKey, exchange_hints},
     endpoint::SharedEndpoint,

@@ -77,7 +77,7 @@ fn run(network: Network, host: Host, index: u8, partner: Peer, relay_ipv6: Ipv6A
     host.namespace().forget_names(gateway).unwrap();
     let mut options = vec![format!("relays=http://{NAME}:3340"), "dht.bootstrap=dht.test:6881".to_owned()];
     match network {
-        Network::Plain => options.push("address_lookups=default".to_owned()),
+        Network::Plain => options.push("address_lookups=always".to_owned()),
         Network::NameServerChanges => {
             host.namespace().set_name_servers(&[SILENT]).unwrap();
             // The DHT client waits a minute before it resolves its names again.

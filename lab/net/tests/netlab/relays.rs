@@ -148,7 +148,7 @@ pub(crate) fn tokens_stay_in_the_topic() {
         let host = behind(&world, Nat::PortPerDestination, index);
         host.namespace().forget_names(Ipv4Addr::LOCALHOST).unwrap();
         host.namespace().add_name(SERVICE, service_host.address()).unwrap();
-        start(host, index, &[&options_for(relay)[..], &["address_lookups=default".into(), OWN_DHT.into()]].concat())
+        start(host, index, &[&options_for(relay)[..], &["address_lookups=always".into(), OWN_DHT.into()]].concat())
     });
     let mut offices = meet(members, "two relays");
     assert!(talk(&mut offices, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
@@ -162,12 +162,12 @@ pub(crate) fn tokens_stay_in_the_topic() {
     assert!(!public.contains(&token(&first)) && !public.contains(&token(&second)), "{public}");
 }
 
-/// With its own relay and DHT, and without address lookups, a node sends nothing elsewhere, even if its name server fails or is unknown.
+/// With its own relay and DHT, a node sends nothing elsewhere, even if its name server fails or is unknown.
 pub(crate) fn no_third_party() {
     let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
     let [url, ca] = options_for(&relay);
-    let options = [format!("{url},https://unresolved.test"), ca, OWN_DHT.into(), "address_lookups=disabled".into()];
+    let options = [format!("{url},https://unresolved.test"), ca, OWN_DHT.into(), "address_lookups=default".into()];
     let nft = |host: &Host, rules: &str| host.router().unwrap().nft(rules).unwrap();
     let members = [1, 2].map(|index| {
         let host = behind(&world, Nat::KeepsPorts, index);
