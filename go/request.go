@@ -151,8 +151,23 @@ func takeResponse(answer *C.dtt_answer_t) MemberResponse {
 // [Topic.RequestAny] tries another member.
 var ErrHandlerBusy = errors.New("the handler is busy")
 
-// Handler answers a member's request. If it returns an error, the member gets [ErrRefused] with the error's text. The context ends when
-// the topic is closed or has another handler. If it panics, the request is refused, and the panic goes to [slog.Default] with its stack.
+// Refuse makes the error that a [Handler] returns to give its caller [ErrRefused] with this text. The handler may wrap the error, and the
+// caller still gets only this text.
+func Refuse(text string) error {
+	return &refusal{text}
+}
+
+type refusal struct{ text string }
+
+func (r *refusal) Error() string { return r.text }
+
+// errHandlerFailed is all that a member learns of a failure, whose text may hold a password or a path.
+var errHandlerFailed = Refuse("the handler has failed")
+
+// Handler answers a member's request. The context ends when the topic is closed or has another handler.
+//
+// To refuse with a text, the handler returns the result of [Refuse]. Any other error, or a panic, gives the member [ErrRefused] too, but
+// goes only to [slog.Default].
 type Handler func(ctx context.Context, member NodeID, request []byte) ([]byte, error)
 
 // OnRequest makes a function answer the requests of other members of a version 2 topic, from now on. Each call has a goroutine of its
@@ -226,17 +241,32 @@ func (a *answering) answer(request *C.dtt_request_t) {
 	// Without an answer, this refuses it.
 	defer C.dtt_request_free(request)
 	answer, err := a.call(request)
-	if err == nil {
+	var refused *refusal
+	switch {
+	case err == nil:
 		err = try(func(err why) status {
 			return C.dtt_request_answer(request, data(answer), C.size_t(len(answer)), err)
 		})
-	}
-	if errors.Is(err, ErrHandlerBusy) {
+		if err != nil {
+			// The member learns why an answer is too large.
+			refuse(request, err)
+		}
+	case errors.Is(err, ErrHandlerBusy):
 		C.dtt_request_refuse_as_busy(request, nil)
-	} else if err != nil {
-		// The member may have given up. Then nobody needs it.
-		C.dtt_request_refuse(request, text(strings.ToValidUTF8(err.Error(), "\uFFFD")), nil)
+	case errors.As(err, &refused):
+		refuse(request, refused)
+	default:
+		isAbandoned := errors.Is(err, context.Canceled) && !bool(C.dtt_request_is_open(request))
+		if !isAbandoned {
+			slog.Error("dtt: a request handler failed", "member", nodeID(C.dtt_request_author(request)).Short(), "error", err)
+		}
+		refuse(request, errHandlerFailed)
 	}
+}
+
+// refuse sends the error's text. The member may have given up. Then nobody needs it.
+func refuse(request *C.dtt_request_t, reason error) {
+	C.dtt_request_refuse(request, text(strings.ToValidUTF8(reason.Error(), "\uFFFD")), nil)
 }
 
 // call runs the handler. The program cannot recover a panic of this goroutine, so this does.
@@ -245,8 +275,7 @@ func (a *answering) call(request *C.dtt_request_t) (answer []byte, err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			slog.Error("dtt: a request handler panicked", "member", member.Short(), "panic", value, "stack", string(debug.Stack()))
-			// The value is not for other members.
-			answer, err = nil, errors.New("the handler panicked")
+			answer, err = nil, errHandlerFailed
 		}
 	}()
 	ctx := a.ctx

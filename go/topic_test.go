@@ -126,7 +126,7 @@ func TestAPanicOfAHandlerRefusesTheRequest(t *testing.T) {
 		return request, nil
 	}))
 	_, err := topics[0].Request(limit(t), nodes[1].ID(), nil)
-	if is(t, err, dtt.ErrRefused); !strings.Contains(err.Error(), "panicked") || strings.Contains(err.Error(), "private") {
+	if is(t, err, dtt.ErrRefused); !strings.Contains(err.Error(), "the handler has failed") || strings.Contains(err.Error(), "private") {
 		t.Error(err)
 	}
 	_, err = topics[0].Request(limit(t), nodes[1].ID(), []byte("still there"))

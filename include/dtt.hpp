@@ -27,6 +27,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <new>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -986,6 +987,26 @@ private:
 
 namespace detail {
 
+// Ends a request whose handler has thrown. The text may hold a password or a path, so only this node's log gets it. The request has
+// gone if the handler took it by value.
+inline void fail(const request &asked, const char *text) noexcept {
+    try {
+        dtt_log_failure((std::string("a request handler failed: ") + text).c_str(), nullptr);
+    } catch (const std::bad_alloc &) {
+        dtt_log_failure(text, nullptr);
+    }
+    if (asked.get() != nullptr) dtt_request_refuse(asked.get(), "the handler has failed", nullptr);
+}
+
+// Sends what a handler has returned. The member learns why an answer is too large. If it no longer waits, nobody needs to know.
+inline void respond(const request &asked, bytes_view answer) {
+    try {
+        asked.answer(answer);
+    } catch (const error &failed) {
+        dtt_request_refuse(asked.get(), failed.what(), nullptr);
+    }
+}
+
 // Gives a handler of requests to a topic, or to the options of a join. `out` is for a setter that has a result.
 template <class S, class T, class F, class... Out>
 void set_handler(S setter, T *target, F function, Out... out) {
@@ -1001,15 +1022,22 @@ void set_handler(S setter, T *target, F function, Out... out) {
                     answers(std::move(request));
                 } else {
                     const auto answer = answers(std::as_const(request));
-                    request.answer(answer);
+                    respond(request, answer);
                 }
             } catch (const handler_busy &) {
                 if (request.get() != nullptr) dtt_request_refuse_as_busy(request.get(), nullptr);
+            } catch (const error &failed) {
+                // Only a REFUSED of the library has a reason. Its text was meant for this node.
+                const bool is_deliberate = failed.status() == DTT_REFUSED && failed.refusal().empty();
+                if (is_deliberate && request.get() != nullptr) {
+                    dtt_request_refuse(request.get(), failed.what(), nullptr);
+                } else {
+                    fail(request, failed.what());
+                }
             } catch (const std::exception &failed) {
-                // It has gone if the function took it. If the member no longer waits, nobody needs to know.
-                if (request.get() != nullptr) dtt_request_refuse(request.get(), failed.what(), nullptr);
+                fail(request, failed.what());
             } catch (...) {
-                // The member is told that there is no answer.
+                fail(request, "it has thrown something that is no std::exception");
             }
         },
         static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); }, out...);
@@ -1383,8 +1411,10 @@ public:
     // Calls the function for each request of another member, until the result is destroyed: see dtt_topic_serve.
     //
     // The function takes a const dtt::request & and returns the answer, as text or bytes. Or it takes a dtt::request by value and returns
-    // nothing: then it may keep the request and answer later. Several calls run at once, each on a thread of its own. If the function
-    // throws, the member gets REFUSED with the exception's text.
+    // nothing: then it may keep the request and answer later. Several calls run at once, each on a thread of its own.
+    //
+    // To refuse with a text, the first kind throws dtt::error(DTT_REFUSED, text), and the second calls request::refuse. Any other exception
+    // gives the member REFUSED too, but its text goes only to this node's log, or to standard error.
     template <class F>
     request_handler serve(F function) const {
         dtt_request_handler_t *out = nullptr;

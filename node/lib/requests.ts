@@ -24,8 +24,8 @@ export interface CancelableRequest extends Request {
 }
 
 /**
- * Answers a request. The member that asks gets the text of what it throws. Unless that is a `DttError` with the code `DTT_REFUSED`, this
- * process emits it as a warning, too.
+ * Answers a request. To refuse with a text, it throws `new DttError('DTT_REFUSED', text)`. Anything else that it throws gives the member
+ * `DTT_REFUSED` too, but goes only to this process, as a warning.
  */
 export type RequestHandler = (request: Request) => Bytes | Promise<Bytes>;
 
@@ -62,17 +62,33 @@ async function respond(request: Asked, handler: Handler): Promise<void> {
   };
   try {
     const given = Object.defineProperty({ author: request.author, content: request.content }, 'signal', { get: signal });
-    const answer = await handler(given as CancelableRequest);
-    checked(() => request.answer(wellFormed('answer', answer)));
+    send(request, await handler(given as CancelableRequest));
   } catch (thrown) {
     if (thrown instanceof HandlerBusyError) return request.refuseAsBusy();
+    if (isDeliberateRefusal(thrown)) return request.refuse(thrown.message);
+    // The text may hold a password or a path.
+    request.refuse('the handler has failed');
     const error = isError(thrown) ? thrown : new Error(String(thrown));
-    request.refuse(error.message || error.name);
-    const isRefusal = error instanceof DttError && error.code === 'DTT_REFUSED';
     const isAbort = controller?.signal.aborted && (thrown === controller.signal.reason || error.name === 'AbortError');
-    if (!isRefusal && !isAbort) warn(error);
+    if (!isAbort) warn(error);
   } finally {
     isDone = true;
     stop?.();
   }
+}
+
+/** The member learns why an answer is too large, or is no answer at all. Those errors are this package's own. */
+function send(request: Asked, answer: Bytes): void {
+  try {
+    checked(() => request.answer(wellFormed('answer', answer)));
+  } catch (thrown) {
+    if (!isError(thrown)) throw thrown;
+    request.refuse(thrown.message);
+    warn(thrown);
+  }
+}
+
+/** Only a `DTT_REFUSED` of the library has a reason. Its text was meant for this node. */
+function isDeliberateRefusal(thrown: unknown): thrown is DttError {
+  return thrown instanceof DttError && thrown.code === 'DTT_REFUSED' && thrown.refusal === undefined;
 }

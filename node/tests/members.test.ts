@@ -64,7 +64,7 @@ test('post refuses a topic whose messages have no id', async () => {
   assert.equal(topic.stats().sent, 0);
 });
 
-test('a member answers requests, and what its handler throws is the refusal', async () => {
+test('a member answers requests, and a handler that throws refuses', async () => {
   const warned: Error[] = [];
   const onWarning = (warning: Error): unknown => warned.push(warning);
   process.on('warning', onWarning);
@@ -85,7 +85,7 @@ test('a member answers requests, and what its handler throws is the refusal', as
   const answer = await ours.request(await other(ours), 'hi');
   assert.match(answer.toString(), /^[0-9a-f]{4} hi$/);
   await assert.rejects(ours.request(id, 'no'), { code: 'DTT_REFUSED', message: /not today/ });
-  await assert.rejects(ours.request(id, Buffer.from('fault')), { code: 'DTT_REFUSED', message: /a defect/ });
+  await assert.rejects(ours.request(id, Buffer.from('fault')), { code: 'DTT_REFUSED', message: /request: the handler has failed$/ });
   await assert.rejects(ours.request(id, 'nonsense'), { code: 'DTT_REFUSED' });
   await assert.rejects(ours.request('abc', 'x'), { code: 'DTT_INVALID_ARGUMENT' });
   await assert.rejects(ours.request(undefined as never, ''), { name: 'TypeError', message: /^member: it is undefined/ });

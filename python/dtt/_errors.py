@@ -71,8 +71,9 @@ class InternalError(DttError):
 
 
 class RefusedError(DttError):
-    """The program of the member that was asked refuses the request, or has failed. A handler that raises this refuses, and its
-    program does not log it. A managed topic and a full table of values refuse calls, too."""
+    """The program of the member that was asked refuses the request, or has failed. A handler raises this to refuse with a
+    text. A RefusedError out of the handler's own call counts as a failure, whose text stays on its node. A managed topic and a
+    full table of values refuse calls, too."""
 
     refusal: str | None = None
     """Why, as a fixed name such as ``"removed"`` or ``"invitation_expired"``. Later versions may have more names."""

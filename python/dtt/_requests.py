@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from dtt import _dtt, _logging, _qt, _wait
 from dtt._checks import Content, is_coroutine_function
 from dtt._dtt import NodeId
-from dtt._errors import ClosedError, HandlerBusyError, RefusedError
+from dtt._errors import ClosedError, DttError, HandlerBusyError, RefusedError
 from dtt._watchdog import Watchdog, name_of
 
 if TYPE_CHECKING:
@@ -176,7 +176,7 @@ class _Tasks:
 
     async def _answer(self, reply: _dtt.Reply, request: Request) -> None:
         try:
-            reply.answer(await self._handler(reply, request))
+            _send(reply, await self._handler(reply, request))
         except Exception as error:
             _refuse(reply, error)
         finally:
@@ -237,7 +237,7 @@ def _call(
         answer = handler(reply, request)
         if inspect.isawaitable(answer):
             answer = _result_of(answer, loop, watchdog)
-        reply.answer(answer)
+        _send(reply, answer)
     except BaseException as error:
         if reply.is_open() or not _is_cancellation(error):
             _refuse(reply, error)
@@ -266,15 +266,34 @@ def _result_of(answer: Awaitable[Content], loop: asyncio.AbstractEventLoop | Non
     return asyncio.run_coroutine_threadsafe(awaited(), loop).result()
 
 
+def _send(reply: _dtt.Reply, answer: Content) -> None:
+    """The member learns why an answer is too large, or is no answer at all. Those errors are this package's own."""
+    try:
+        reply.answer(answer)
+    except (DttError, TypeError) as error:
+        reply.refuse(str(error))
+        _log(error)
+
+
 def _refuse(reply: _dtt.Reply, error: BaseException) -> None:
-    """Tells the member what the handler raised. If it was no refusal, the program's own log tells it, too."""
+    """Tells the member only the text of a deliberate refusal. Any other text may hold a password or a path."""
     if isinstance(error, HandlerBusyError):
         reply.refuse_as_busy()
-        return
+    # Only a RefusedError of the library has a reason. Its text was meant for this node.
+    elif isinstance(error, RefusedError) and error.refusal is None:
+        reply.refuse(_text_of(error))
+    else:
+        _log(error)
+        reply.refuse("the handler has failed")
+
+
+def _text_of(refusal: RefusedError) -> str:
     try:
-        text = str(error)
+        text = str(refusal)
     except Exception:
         text = ""
-    reply.refuse(text or type(error).__name__)
-    if not isinstance(error, RefusedError):
-        _logging.hand_over(_logging.logger, logging.WARNING, "a handler of requests raised", error)
+    return text or type(refusal).__name__
+
+
+def _log(error: BaseException) -> None:
+    _logging.hand_over(_logging.logger, logging.WARNING, "a handler of requests raised", error)

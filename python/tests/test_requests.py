@@ -76,7 +76,7 @@ def test_each_reason_for_no_answer_is_an_exception_of_its_own(
             case b"refuse":
                 raise dtt.RefusedError("it is late")
             case b"fail":
-                raise KeyError
+                raise KeyError("hunter2")
             case b"sleep":
                 await asyncio.sleep(3600)
             case b"large":
@@ -94,7 +94,7 @@ def test_each_reason_for_no_answer_is_an_exception_of_its_own(
 
             assert await told(b"refuse") == "RefusedError: the member refuses the request: it is late"
             assert not caplog.messages
-            assert await told(b"fail") == "RefusedError: the member refuses the request: KeyError"
+            assert await told(b"fail") == "RefusedError: the member refuses the request: the handler has failed"
             assert caplog.messages == ["a handler of requests raised"]
             wrong = "answer: str or a bytes-like object is needed, not NoneType"
             assert await told(b"") == f"RefusedError: the member refuses the request: {wrong}"

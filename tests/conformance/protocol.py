@@ -93,6 +93,8 @@ class Driver:
         self.commands: dict[int, Command] = {}
         self.calls: dict[str, Call] = {}
         self.on_call: Callable[[Call], object] = lambda call: None
+        #: All that the driver has written to its error output.
+        self.diagnostics = bytearray()
 
     def begin(self, *words: object) -> Command:
         line = " ".join(word.hex() if isinstance(word, bytes) else str(word) for word in words)

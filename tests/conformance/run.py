@@ -56,10 +56,11 @@ async def passes(scenario: Scenario, driver: Driver, listening: asyncio.Task[Non
     return False
 
 
-async def relay(process: asyncio.subprocess.Process) -> None:
+async def relay(process: asyncio.subprocess.Process, driver: Driver) -> None:
     """Copies the driver's error output. It cannot write to a file itself while a scenario limits their size."""
     assert process.stderr
     while chunk := await process.stderr.read(1 << 16):
+        driver.diagnostics += chunk
         sys.stderr.buffer.write(chunk)
         sys.stderr.buffer.flush()
 
@@ -73,7 +74,7 @@ async def run(scenarios: list[Scenario], command: list[str], is_page: bool) -> b
         *command, stdin=pipe, stdout=pipe, stderr=pipe, limit=1 << 24, restore_signals=False
     )
     driver = Driver(process, command)
-    relaying = asyncio.create_task(relay(process))
+    relaying = asyncio.create_task(relay(process, driver))
     listening = asyncio.create_task(driver.listen())
     try:
         for scenario in scenarios:

@@ -365,6 +365,23 @@ async def requests_that_are_answered_or_refused_free_their_capacity(world: World
 
 
 @scenario
+async def the_text_of_a_handlers_failure_stays_on_its_node(world: World) -> None:
+    client, server = await world.pair()
+    for kind in ("plain", "cancelable"):
+        await world.driver.do("handle", server.name, kind)
+        password = f"hunter2-{kind}"
+        call, request = world.expect(b"report"), world.ask(client, server, b"report")
+        await world.driver.do("fail", (await call).id, password)
+        await request.is_refused("handler")
+        assert password not in request.outcome.result().text
+
+        # A page logs to the browser's console.
+        while not world.is_page and password.encode() not in world.driver.diagnostics:
+            await asyncio.sleep(0.05)
+        await world.ask(client, server, b"refuse-on-purpose").is_refused("handler", "refuse-on-purpose")
+
+
+@scenario
 async def requests_have_any_bytes_up_to_the_limit(world: World) -> None:
     client, server = await world.pair(handler="cancelable")
     largest = bytes(range(256)) * (MAX_PAYLOAD // 256)

@@ -15,7 +15,7 @@ use dtt_embed::{
 use super::{
     entry::{Fault, entry},
     error::dtt_error_t,
-    handle::{Userdata, dtt_destructor_t},
+    handle::{self, Userdata, dtt_destructor_t},
     status::dtt_status_t::{self, *},
 };
 
@@ -80,6 +80,18 @@ pub unsafe extern "C" fn dtt_log_set_callback(
         drop(present);
         // The last step, since its destructor may set a callback again.
         drop(replaced);
+        Ok(())
+    })
+}
+
+/// Reports that a function of the program has failed, as a wrapper in another language does with the exception of a request
+/// handler. The library logs the text as a warning, or writes it to standard error if no log callback takes warnings. Any thread, but
+/// not inside the log callback. DTT_OK, DTT_NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_log_failure(text: *const c_char, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || {
+        // The text of an exception may have another encoding.
+        log::warn_of_callback(handle::c_text(text, "text")?.to_string_lossy());
         Ok(())
     })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dtt_core::{HandlerPermit, Request, Requests};
-use dtt_embed::RequestQueue;
+use dtt_embed::{RequestQueue, log};
 
 use super::{
     call::{Outcome, RawCancel, run_always},
@@ -68,6 +68,12 @@ impl RawRequest {
     /// Refuses. Whether the member still waits does not matter.
     pub fn refuse(&self, reason: String) {
         let _ = self.request.refuse(reason);
+    }
+
+    /// Refuses because the handler has thrown. The details may hold a password or a path, so only this node's log gets them.
+    pub fn fail(&self, details: String) {
+        log::warn_of_callback(format_args!("a request handler failed: {details}"));
+        let _ = self.request.refuse("the handler has failed");
     }
 
     /// Answers `BUSY`. Whether the member still waits does not matter.

@@ -335,6 +335,7 @@ static int destroyed_unacknowledged(void) {
     CALL(dtt_join_options_free, (dtt_join_options_free(options), 1))                                                   \
     CALL(dtt_events_set_callback, subscribed() && !dtt_events_set_callback(called, on_event, NULL, NULL, &error))      \
     CALL(dtt_events_fail_callback, dtt_events_fail_callback("none runs", &error) == DTT_INVALID_ARGUMENT)              \
+    CALL(dtt_log_failure, !dtt_log_failure("a failure for the test", &error))                                          \
     CALL(dtt_events_is_named_reader, !dtt_events_is_named_reader(events))                                              \
     CALL(dtt_events_close, closed(dtt_events_close(called, &error)))                                                   \
     CALL(dtt_events_free, (dtt_events_free(called), dtt_events_free(events), 1))                                       \

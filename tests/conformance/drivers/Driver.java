@@ -298,7 +298,8 @@ public final class Driver {
             }
             case "busy" -> verdicts.get(name).completeExceptionally(new HandlerBusyException());
             case "answer" -> verdicts.get(name).complete(HEX.parseHex(words[1]));
-            case "refuse" -> verdicts.get(name).completeExceptionally(new IllegalStateException(words[1]));
+            case "refuse" -> verdicts.get(name).completeExceptionally(new RequestException(RequestFailure.REFUSED, words[1]));
+            case "fail" -> verdicts.get(name).completeExceptionally(new IllegalStateException(words[1]));
             default -> throw new IllegalArgumentException("unknown command " + verb);
         }
         return "";

@@ -255,7 +255,8 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         }
         "busy" -> verdicts.getValue(words[0]).complete(Result.failure(HandlerBusyException()))
         "answer" -> verdicts.getValue(words[0]).complete(Result.success(hex.parseHex(words[1])))
-        "refuse" -> verdicts.getValue(words[0]).complete(Result.failure(IllegalStateException(words[1])))
+        "refuse" -> verdicts.getValue(words[0]).complete(Result.failure(RequestException(RequestFailure.REFUSED, words[1])))
+        "fail" -> verdicts.getValue(words[0]).complete(Result.failure(IllegalStateException(words[1])))
         else -> error("unknown command $verb")
     }
     return ""

@@ -318,7 +318,8 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         return "\(response.member.hex),\(hex(response.content))"
     case "busy": verdicts[words[0]].yield(.failure(HandlerBusyError()))
     case "answer": verdicts[words[0]].yield(.success(bytes(words[1])))
-    case "refuse": verdicts[words[0]].yield(.failure(Failure(errorDescription: words[1])))
+    case "refuse": verdicts[words[0]].yield(.failure(RequestError(failure: .refused, message: words[1])))
+    case "fail": verdicts[words[0]].yield(.failure(Failure(errorDescription: words[1])))
     default: throw Failure(errorDescription: "unknown command \(verb)")
     }
     return ""

@@ -302,6 +302,8 @@ static void handle(void *kind, dtt_request_t *request) {
         }
     } else if (verdict && strcmp(verdict->verb, "busy") == 0) {
         dtt_request_refuse_as_busy(request, NULL);
+    } else if (verdict && strcmp(verdict->verb, "fail") == 0) {
+        dtt_log_failure(verdict->words[1], NULL);
     } else if (verdict) {
         dtt_request_refuse(request, verdict->words[1], NULL);
     }
@@ -796,7 +798,7 @@ static dtt_status_t execute(command_t *command, char **text) {
         put(QUEUE, words[0], queue);
     } else if (is(command, "read")) {
         status = read_events(command, get(QUEUE, words[0]), number(words[1]));
-    } else if (is(command, "answer") || is(command, "refuse") || is(command, "busy")) {
+    } else if (is(command, "answer") || is(command, "refuse") || is(command, "fail") || is(command, "busy")) {
         ((asked_t *)get(ASKED, words[0]))->verdict = command;
     } else {
         status = execute_on(command, get(TOPIC, words[0]), text);

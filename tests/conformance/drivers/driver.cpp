@@ -413,6 +413,8 @@ private:
         } else if (verb == "busy") {
             verdicts_[name].set_exception(std::make_exception_ptr(dtt::handler_busy()));
         } else if (verb == "refuse") {
+            verdicts_[name].set_exception(std::make_exception_ptr(dtt::error(DTT_REFUSED, words[1].c_str())));
+        } else if (verb == "fail") {
             verdicts_[name].set_exception(std::make_exception_ptr(std::runtime_error(words[1])));
         } else {
             throw std::invalid_argument("unknown command " + verb);

@@ -327,6 +327,8 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 	case "busy":
 		get[chan verdict](words[0]) <- verdict{err: dtt.ErrHandlerBusy}
 	case "refuse":
+		get[chan verdict](words[0]) <- verdict{err: dtt.Refuse(words[1])}
+	case "fail":
 		get[chan verdict](words[0]) <- verdict{err: errors.New(words[1])}
 	default:
 		return onTopic(ctx, id, verb, get[*dtt.Topic](words[0]), words[1:])

@@ -357,6 +357,8 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             verdicts[call].set_result(bytes.fromhex(content))
         case ["refuse", call, text]:
             verdicts[call].set_exception(dtt.RefusedError(text))
+        case ["fail", call, text]:
+            verdicts[call].set_exception(RuntimeError(text))
         case _:
             raise ValueError(f"unknown command {words[0]}")
     return ""

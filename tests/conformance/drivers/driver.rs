@@ -58,6 +58,7 @@ struct Driver {
 enum Verdict {
     Answer(Vec<u8>),
     Refuse(String),
+    Fail(String),
     Busy,
 }
 
@@ -449,6 +450,7 @@ impl Driver {
             ["busy", call] => self.decide(call, Verdict::Busy),
             ["answer", call, content] => self.decide(call, Verdict::Answer(bytes(content)?)),
             ["refuse", call, text] => self.decide(call, Verdict::Refuse(text.to_owned())),
+            ["fail", call, text] => self.decide(call, Verdict::Fail(text.to_owned())),
             _ => bail!("unknown command {words:?}"),
         }
         Ok(String::new())
@@ -476,6 +478,7 @@ impl Driver {
         let _ = match verdict {
             Verdict::Answer(content) => request.answer(content).or_else(|error| request.refuse(error.to_string())),
             Verdict::Refuse(reason) => request.refuse(reason),
+            Verdict::Fail(text) => panic!("{text}"),
             Verdict::Busy => request.refuse_as_busy(),
         };
     }

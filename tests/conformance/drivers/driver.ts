@@ -330,6 +330,8 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return calls[Number(name)].resume(bytes(first));
     case 'refuse':
       return calls[Number(name)].resume(new DttError('DTT_REFUSED', first));
+    case 'fail':
+      return calls[Number(name)].resume(new Error(first));
     default:
       throw new Error(`unknown command ${verb}`);
   }

@@ -51,7 +51,7 @@ public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible,
     public let message: String
     public let refusal: String?
 
-    /// Makes an error, for an app's tests and previews.
+    /// Makes an error, with which a handler refuses a request, or for an app's tests and previews.
     public init(failure: RequestFailure, message: String, refusal: String? = nil) {
         self.failure = failure
         self.message = message

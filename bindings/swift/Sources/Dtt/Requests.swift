@@ -87,11 +87,23 @@ private func replyWhileOpen(to request: RawRequest, _ answer: @escaping @Sendabl
 private func reply(to request: RawRequest, _ answer: @Sendable (Request) async throws -> Data) async {
     do {
         let content = try await answer(Request(author: request.author(), content: request.content()))
-        try native { try request.answer(content: content) }
+        respond(to: request, with: content)
     } catch is HandlerBusyError {
         request.refuseAsBusy()
+    } catch let error as RequestError where error.failure == .refused && error.refusal == nil {
+        // Only a `refused` of the library has a reason. Its text was meant for this node.
+        request.refuse(reason: error.message)
     } catch {
-        // If the member no longer waits, this does nothing.
-        request.refuse(reason: (error as? any LocalizedError)?.errorDescription ?? "\(error)")
+        let isAbandoned = error is CancellationError && !request.isOpen()
+        if !isAbandoned { request.fail(details: String(reflecting: error)) }
+    }
+}
+
+/// The member learns why an answer is too large. If it no longer waits, this does nothing.
+private func respond(to request: RawRequest, with content: Data) {
+    do {
+        try native { try request.answer(content: content) }
+    } catch {
+        request.refuse(reason: error.localizedDescription)
     }
 }

@@ -287,7 +287,8 @@ public final class Topic: Sendable {
     }
 
     /// Answers the requests of other members with a function, from now on. Each request has a task of its own, so a slow answer holds
-    /// up no other. If the function throws, the member that asks gets the error `refused` with the text of what was thrown.
+    /// up no other. To refuse with a text, the function throws `RequestError(failure: .refused, message: text)`. Any other error gives
+    /// the member `refused` too, but goes only to this node's log, or to standard error while that is off.
     ///
     /// Another call replaces this function. After ``Answering/stop()``, members that ask get `unsupported`. At most 64 requests of one
     /// member and 512 in all are open at once, and at most 256 and 1,024 calls run, abandoned or not. A member that asks for more gets

@@ -28,7 +28,7 @@ import Testing
     @Test func aHandlerMayThrowBeRemovedOrCloseItsTopic() async throws {
         let pair = try await Pair("no answer")
         let answering = try pair.his.onRequest { _ in throw Late() }
-        await refused([.refused], "refuses the request: Late()") { _ = try await ask(pair.hers, pair.bob, "throw") }
+        await refused([.refused], "refuses the request: the handler has failed") { _ = try await ask(pair.hers, pair.bob, "throw") }
         answering.stop()
         await refused([.unsupported], "takes no requests") { _ = try await ask(pair.hers, pair.bob, "too late") }
         try pair.his.onRequest { _ in

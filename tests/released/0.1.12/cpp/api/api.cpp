@@ -179,7 +179,8 @@ static void requests_and_members() {
     auto alive = std::make_shared<std::atomic<int>>(0);
     his.on_request([alive](const dtt::request &request) {
         ++*alive;
-        if (request.data().text() == "throw") throw std::runtime_error("too late");
+        // Upgrade step: "To refuse with a text, raise the error `REFUSED` yourself"
+        if (request.data().text() == "throw") throw dtt::error(DTT_REFUSED, "too late");
         if (request.data().text() == "throw a number") throw 7;
         return std::string(request.data().text()) + "!";
     });
@@ -191,7 +192,7 @@ static void requests_and_members() {
     CHECK(dtt::bytes_view(hers.request(bob.id(), "hello", 400s)).text() == "hello!");
     CHECK(his.request(alice.id(), "", 400s) == (std::vector<std::uint8_t>{1, 2, 3}));
     CHECK(thrown([&] { hers.request(bob.id(), "throw", dtt::forever); }, "refuses the request: too late") == DTT_REFUSED);
-    CHECK(thrown([&] { hers.request(bob.id(), "throw a number"); }, "gave no answer") == DTT_REFUSED);
+    CHECK(thrown([&] { hers.request(bob.id(), "throw a number"); }, "the handler has failed") == DTT_REFUSED);
     CHECK(thrown([&] { his.request(alice.id(), "throw"); }, "gave no answer") == DTT_REFUSED);
     CHECK(thrown([&] { his.request(bob.id(), ""); }, "member: ") == DTT_INVALID_ARGUMENT);
     CHECK(*alive == 3);

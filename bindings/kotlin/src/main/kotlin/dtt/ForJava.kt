@@ -7,7 +7,10 @@ import kotlinx.coroutines.runInterruptible
 
 /** Answers requests of other members: [Topic.onRequest]. */
 public fun interface RequestHandler {
-    /** Returns the answer. It may block. If it throws, the member that asks gets `REFUSED` with the exception's message. */
+    /**
+     * Returns the answer. It may block. To refuse with a text, it throws `new RequestException(RequestFailure.REFUSED, text)`. Any other
+     * exception gives the member `REFUSED` too, but goes only to this node's [Log], or to standard error while that is off.
+     */
     @Throws(Exception::class)
     public fun answer(request: Request): ByteArray
 }

@@ -42,7 +42,8 @@ public class MemberResponse(public val member: NodeId, public val content: ByteA
 public class HandlerBusyException : RuntimeException("the handler is busy")
 
 /**
- * A member did not answer a request, or a managed topic or the table of values does not allow a call.
+ * A member did not answer a request, or a managed topic or the table of values does not allow a call. A handler refuses with a text by
+ * throwing `RequestException(RequestFailure.REFUSED, text)`.
  *
  * @property failure why
  */
@@ -93,17 +94,33 @@ private suspend fun answer(request: RawRequest, cancelAbandoned: Boolean, handle
     try {
         val asked = Request(request.author(), request.content())
         val answer = if (cancelAbandoned) whileOpen(request) { handler(asked) } else handler(asked)
-        native { request.answer(answer) }
+        respond(request, answer)
     } catch (busy: HandlerBusyException) {
         request.refuseAsBusy()
     } catch (cancelled: CancellationException) {
-        request.refuse("the program cancelled its answer")
+        // While the member waits, the cause is in the handler, such as its own `withTimeout`.
+        if (request.isOpen()) request.fail(withoutLoneSurrogates(cancelled.stackTraceToString()))
     } catch (thrown: Throwable) {
-        // Also an error like that of `TODO()`. If the member no longer waits, this does nothing.
-        // The round trip through UTF-8 replaces a lone surrogate, which could not cross the boundary.
-        request.refuse((thrown.message ?: thrown.javaClass.name).encodeToByteArray().decodeToString())
+        // Also an error like that of `TODO()`. Only a `REFUSED` of the library has a reason. Its text was meant for this node.
+        if (thrown is RequestException && thrown.failure == RequestFailure.REFUSED && thrown.refusal == null) {
+            request.refuse(withoutLoneSurrogates(thrown.message.orEmpty()))
+        } else {
+            request.fail(withoutLoneSurrogates(thrown.stackTraceToString()))
+        }
     }
 }
+
+/** The member learns why an answer is too large. If it no longer waits, this does nothing. */
+private fun respond(request: RawRequest, answer: ByteArray) {
+    try {
+        native { request.answer(answer) }
+    } catch (failure: DttFailure) {
+        request.refuse(failure.message.orEmpty())
+    }
+}
+
+/** A lone surrogate could not cross the boundary. The round trip through UTF-8 replaces it. */
+private fun withoutLoneSurrogates(text: String): String = text.encodeToByteArray().decodeToString()
 
 /** Runs a handler, and cancels it when the member no longer waits. */
 private suspend fun whileOpen(request: RawRequest, handler: suspend () -> ByteArray): ByteArray = coroutineScope {

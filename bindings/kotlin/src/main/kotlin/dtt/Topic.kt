@@ -171,7 +171,8 @@ public class Topic internal constructor(
 
     /**
      * Answers the requests of other members with a function, from now on. Each request has a coroutine of its own, so a slow answer
-     * holds up no other. If the function throws, the member that asks gets `REFUSED` with the exception's message.
+     * holds up no other. To refuse with a text, the function throws `RequestException(RequestFailure.REFUSED, text)`. Any other
+     * exception gives the member `REFUSED` too, but goes only to this node's [Log], or to standard error while that is off.
      *
      * Another call replaces this function. Closing the result ends it: from then on, members that ask get `UNSUPPORTED`, and answers
      * that have begun go on. At most 64 requests of one member and 512 in all are open at once, and at most 256 and 1,024 calls run,

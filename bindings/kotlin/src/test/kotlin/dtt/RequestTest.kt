@@ -25,7 +25,7 @@ class RequestTest {
     fun `a handler may throw an error, be removed, or close its topic`(): Unit = live {
         pair("no answer") { pair ->
             val answering = pair.his.onRequest { TODO("not yet") }
-            refused(RequestFailure.REFUSED, "not yet") { pair.hers.ask(pair.bob, "todo") }
+            refused(RequestFailure.REFUSED, "the handler has failed") { pair.hers.ask(pair.bob, "todo") }
             answering.close()
             refused(RequestFailure.UNSUPPORTED, "takes no requests") { pair.hers.ask(pair.bob, "too late") }
             pair.his.onRequest {
