@@ -43,14 +43,16 @@ type AddressLookups string
 
 // The values of [AddressLookups].
 const (
-	// iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
+	// By n0's address service, unless the node has relays of its own. Such a node tries a peer at those relays instead.
 	AddressLookupsDefault AddressLookups = "default"
 	// Not at all: the node dials peers only at the addresses in their records.
 	AddressLookupsDisabled AddressLookups = "disabled"
+	// By n0's address service, even with relays of its own. Nodes of other implementations are found through that service.
+	AddressLookupsAlways AddressLookups = "always"
 )
 
-// WithAddressLookups sets the option `address_lookups`. How peer addresses are looked up beyond those in DHT records: by
-// iroh's public services (`default`), or not at all (`disabled`). These services also publish this node's addresses.
+// WithAddressLookups sets the option `address_lookups`. Whether the node uses n0's address service to look up peers, and
+// publishes its id and its relay there. By `default`, it does unless `relays` is a list of URLs.
 func WithAddressLookups(value AddressLookups) NodeOption {
 	return setting{"address_lookups", string(value)}.ofNode()
 }

@@ -678,7 +678,7 @@ dtt_status_t dtt_node_spawn(const dtt_config_t *config, dtt_node_t **out, dtt_er
 //
 // Without the secret, nobody can find the topic or take part, unless the option `protocol` selects version 1. A wrong
 // secret is no error: the node just finds nobody. Stretching the secret takes some tens of milliseconds, which
-// dtt_node_join_ticket avoids.
+// dtt_node_join_ticket avoids. Version 2 refuses an empty secret: see dtt_ticket_public_topic.
 //
 // Joining an open topic again, with the same secret and rotation, gives another handle to it, with the options of the
 // first call. Closing one handle closes them all. Free each with dtt_topic_free.
@@ -1325,6 +1325,11 @@ dtt_status_t dtt_ticket_from_secret(const uint8_t *name,
                                     size_t secret_len,
                                     char **out,
                                     dtt_error_t **error);
+
+// Makes the ticket of the public topic with this name, which may have any bytes. A public topic has no secret, so
+// whoever knows or guesses its name can read and publish. The call takes some tens of milliseconds. Free the ticket
+// with dtt_string_free. Any thread. DTT_OK, DTT_NULL, DTT_BAD_LENGTH.
+dtt_status_t dtt_ticket_public_topic(const uint8_t *name, size_t name_len, char **out, dtt_error_t **error);
 
 // Whether a text is a ticket. The message says what is wrong, and repeats at most one character of the text. Upper
 // case and spaces around a ticket are fine, here and in every function that takes a ticket. Any thread. DTT_OK,
@@ -2145,6 +2150,12 @@ dtt_status_t dtt_log_set_callback(int32_t level,
                                   void *userdata,
                                   dtt_destructor_t destructor,
                                   dtt_error_t **error);
+
+// Reports that a function of the program has failed, as a wrapper in another language does with the exception of a request
+// handler. The library logs the text as a warning, or writes it to standard error if no log callback takes warnings. Any thread, but
+// not inside the log callback. DTT_OK, DTT_NULL.
+dtt_status_t dtt_log_failure(const char *text,
+                             dtt_error_t **error);
 
 // Starts a testnet of `nodes` nodes: 2 to 256, or 0 for 16. The call takes about a second. Free the testnet with
 // dtt_testnet_free. Any thread. DTT_OK, DTT_NULL, DTT_INVALID_ARGUMENT, DTT_BIND, DTT_SYSTEM.

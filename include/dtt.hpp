@@ -639,8 +639,8 @@ public:
     // those, and a relative `log.path` lies in it. One node at a time runs on a folder. The option turns no log on.
     // By default, the node has no folder.
     config &dir(const std::string &value) { return set("dir", value); }
-    // How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
-    // all (`disabled`). These services also publish this node's addresses. One of default, disabled.
+    // Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+    // `default`, it does unless `relays` is a list of URLs. One of default, disabled, always.
     config &address_lookups(const std::string &value) { return set("address_lookups", value); }
     // Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
     // Default: true.

@@ -447,6 +447,9 @@ export declare function ticketIsInvitation(text: string): boolean
 /** The name in a ticket. Fails if the text is no ticket. */
 export declare function ticketName(text: string): Maybe<string>
 
+/** The ticket of the public topic with this name. It takes some tens of milliseconds. */
+export declare function ticketOfPublicTopic(name: Given): Call<string>
+
 /** The owner, if the ticket's topic is managed. */
 export declare function ticketOwner(text: string): Maybe<string>
 

@@ -348,10 +348,10 @@ export interface NodeOptions extends TopicOptions {
    */
   dir?: string | URL;
   /**
-   * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at all
-   * (`disabled`). These services also publish this node's addresses.
+   * Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+   * `default`, it does unless `relays` is a list of URLs.
    */
-  addressLookups?: 'default' | 'disabled';
+  addressLookups?: 'default' | 'disabled' | 'always';
   /**
    * Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
    * Default: true.

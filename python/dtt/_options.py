@@ -13,9 +13,9 @@ from dtt._dtt import SecretKey
 #: Which relay servers are used: iroh's public ones, none, or a list of URLs.
 Relays = Literal["default", "disabled"] | Sequence[str]
 
-#: How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
-#: all (`disabled`). These services also publish this node's addresses.
-AddressLookups = Literal["default", "disabled"]
+#: Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+#: `default`, it does unless `relays` is a list of URLs.
+AddressLookups = Literal["default", "disabled", "always"]
 
 #: The version of the protocol. All members of a topic must use the same one.
 Protocol = Literal["v1", "v2"]
@@ -298,8 +298,8 @@ class NodeConfig(NodeBase):
     without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By default
     it is ``state`` in ``dir``. Without either option, nothing is saved."""
     address_lookups: AddressLookups = "default"
-    """How peer addresses are looked up beyond those in DHT records: by iroh's public services (``default``), or not
-    at all (``disabled``). These services also publish this node's addresses."""
+    """Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+    ``default``, it does unless ``relays`` is a list of URLs."""
     port_mapping: bool = True
     """Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature."""
     max_message_size: int = 4096

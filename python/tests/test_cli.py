@@ -200,7 +200,10 @@ def test_without_the_extra_there_are_plain_lines(testnet: dtt.Testnet) -> None:
     hide = (
         "import sys\nsys.modules.update(rich=None, prompt_toolkit=None)\nfrom dtt.cli import main\nsys.exit(main({!r}))"
     )
-    chat, peek = ["chat", "x", "--public", *here(testnet)], ["peek", "x", "--public", "--bootstrap", ",".join(testnet.bootstrap)]
+    chat, peek = (
+        ["chat", "x", "--public", *here(testnet)],
+        ["peek", "x", "--public", "--bootstrap", ",".join(testnet.bootstrap)],
+    )
     for arguments, shown in ((chat, "* you are "), (peek, "slot\tsigned\tpublisher\taddresses")):
         done = subprocess.run(
             [sys.executable, "-c", hide.format(arguments)],

@@ -21,7 +21,9 @@ def zeros(path: Path, size: int) -> str:
     return str(path)
 
 
-@pytest.mark.parametrize("words", ["--ticket-file", "name --secret-file", "name --public --key-file", "name --public --config"])
+@pytest.mark.parametrize(
+    "words", ["--ticket-file", "name --secret-file", "name --public --key-file", "name --public --config"]
+)
 def test_a_huge_file_is_named_with_the_limit(tmp_path: Path, words: str) -> None:
     huge = zeros(tmp_path / "huge", 2 << 30)
     done = dtt_command("pub", "-m", "x", "--no-internet", "--no-lan", *words.split(), huge)

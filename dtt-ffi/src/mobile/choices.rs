@@ -7,10 +7,14 @@ use super::config::Value;
 /// How a node looks up peer addresses that are not in DHT records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 pub enum AddressLookups {
-    /// iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
+    /// By n0's address service, unless the node has relays of its own. Such a node tries a peer at those relays
+    /// instead.
     Public,
     /// Not at all: the node dials peers only at the addresses in their records.
     Disabled,
+    /// By n0's address service, even with relays of its own. Nodes of other implementations are found through that
+    /// service.
+    Always,
 }
 
 impl Value for AddressLookups {
@@ -18,6 +22,7 @@ impl Value for AddressLookups {
         let word = match self {
             Self::Public => "default",
             Self::Disabled => "disabled",
+            Self::Always => "always",
         };
         options.set(key, word)
     }
@@ -26,6 +31,7 @@ impl Value for AddressLookups {
         match text {
             "default" => Some(Self::Public),
             "disabled" => Some(Self::Disabled),
+            "always" => Some(Self::Always),
             _ => None,
         }
     }

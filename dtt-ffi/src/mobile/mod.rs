@@ -69,7 +69,8 @@ pub use schedule::RawSchedule;
 pub use stats::{DhtHealth, NodeStats, TopicStats};
 pub use testnet::{RawTestnet, testnet_node_config};
 pub use ticket::{
-    RawTicket, create_ticket, ticket_is_invitation, ticket_name, ticket_of_secret, ticket_of_text, ticket_owner,
+    RawTicket, create_ticket, ticket_is_invitation, ticket_name, ticket_of_public_topic, ticket_of_secret,
+    ticket_of_text, ticket_owner,
 };
 pub use topic::RawTopic;
 pub use values::{RawWatch, Value};

@@ -123,8 +123,8 @@ pub struct NodeConfig {
     /// it is `state` in `dir`. Without either option, nothing is saved.
     #[uniffi(default = None)]
     pub state_dir: Option<String>,
-    /// How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
-    /// all (`disabled`). These services also publish this node's addresses.
+    /// Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+    /// `default`, it does unless `relays` is a list of URLs.
     #[uniffi(default = None)]
     pub address_lookups: Option<AddressLookups>,
     /// Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.

@@ -580,6 +580,11 @@ RustBuffer uniffi_dtt_fn_method_rawrequest_author(uint64_t ptr, RustCallStatus *
 RustBuffer uniffi_dtt_fn_method_rawrequest_content(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_FAIL
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_FAIL
+void uniffi_dtt_fn_method_rawrequest_fail(uint64_t ptr, RustBuffer details, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_IS_OPEN
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_IS_OPEN
 int8_t uniffi_dtt_fn_method_rawrequest_is_open(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -1161,6 +1166,11 @@ int8_t uniffi_dtt_fn_func_ticket_is_invitation(RustBuffer ticket, RustCallStatus
 RustBuffer uniffi_dtt_fn_func_ticket_name(RustBuffer ticket, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OF_PUBLIC_TOPIC
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OF_PUBLIC_TOPIC
+uint64_t uniffi_dtt_fn_func_ticket_of_public_topic(RustBuffer name, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OF_SECRET
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OF_SECRET
 uint64_t uniffi_dtt_fn_func_ticket_of_secret(RustBuffer name, RustBuffer secret, RustBuffer cancel
@@ -1574,6 +1584,12 @@ uint16_t uniffi_dtt_checksum_func_ticket_name(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OF_PUBLIC_TOPIC
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OF_PUBLIC_TOPIC
+uint16_t uniffi_dtt_checksum_func_ticket_of_public_topic(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OF_SECRET
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OF_SECRET
 uint16_t uniffi_dtt_checksum_func_ticket_of_secret(void
@@ -1793,6 +1809,12 @@ uint16_t uniffi_dtt_checksum_method_rawrequest_author(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_CONTENT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_CONTENT
 uint16_t uniffi_dtt_checksum_method_rawrequest_content(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_FAIL
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_FAIL
+uint16_t uniffi_dtt_checksum_method_rawrequest_fail(void
 
 );
 #endif

@@ -2462,6 +2462,11 @@ public protocol RawRequestProtocol: AnyObject, Sendable {
     func content()  -> Data
 
     /**
+     * Refuses because the handler has thrown. The details may hold a password or a path, so only this node's log gets them.
+     */
+    func fail(details: String)
+
+    /**
      * Whether the member still waits for an answer.
      */
     func isOpen()  -> Bool
@@ -2567,6 +2572,18 @@ open func content() -> Data  {
             self.uniffiCloneHandle(),uniffiCallStatus
     )
 })
+}
+
+    /**
+     * Refuses because the handler has thrown. The details may hold a password or a path, so only this node's log gets them.
+     */
+open func fail(details: String)  {try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawrequest_fail(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(details),uniffiCallStatus
+    )
+}
 }
 
     /**
@@ -6526,8 +6543,8 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var stateDir: String?
     /**
-     * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
-     * all (`disabled`). These services also publish this node's addresses.
+     * Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+     * `default`, it does unless `relays` is a list of URLs.
      */
     public var addressLookups: AddressLookups?
     /**
@@ -6620,8 +6637,8 @@ public struct NodeConfig: Equatable, Hashable {
          * it is `state` in `dir`. Without either option, nothing is saved.
          */stateDir: String? = nil,
         /**
-         * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
-         * all (`disabled`). These services also publish this node's addresses.
+         * Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+         * `default`, it does unless `relays` is a list of URLs.
          */addressLookups: AddressLookups? = nil,
         /**
          * Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
@@ -8930,13 +8947,19 @@ public func FfiConverterTypeAddressHints_lower(_ value: AddressHints) -> RustBuf
 public enum AddressLookups: Equatable, Hashable {
 
     /**
-     * iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
+     * By n0's address service, unless the node has relays of its own. Such a node tries a peer at those relays
+     * instead.
      */
     case `public`
     /**
      * Not at all: the node dials peers only at the addresses in their records.
      */
     case disabled
+    /**
+     * By n0's address service, even with relays of its own. Nodes of other implementations are found through that
+     * service.
+     */
+    case always
 
 
 
@@ -8962,6 +8985,8 @@ public struct FfiConverterTypeAddressLookups: FfiConverterRustBuffer {
 
         case 2: return .disabled
 
+        case 3: return .always
+
         default: throw UniffiInternalError.unexpectedEnumCase
         }
     }
@@ -8976,6 +9001,10 @@ public struct FfiConverterTypeAddressLookups: FfiConverterRustBuffer {
 
         case .disabled:
             writeInt(&buf, Int32(2))
+
+
+        case .always:
+            writeInt(&buf, Int32(3))
 
         }
     }
@@ -11999,6 +12028,23 @@ public func ticketName(ticket: RawTicket)throws  -> String?  {
 })
 }
 /**
+ * The ticket of the public topic with this name.
+ */
+public func ticketOfPublicTopic(name: Data, cancel: RawCancel?)async throws  -> RawTicket  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_func_ticket_of_public_topic(FfiConverterData.lower(name),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeRawTicket_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+/**
  * The ticket of the topic with this name and secret.
  */
 public func ticketOfSecret(name: String, secret: Data, cancel: RawCancel?)async throws  -> RawTicket  {
@@ -12122,6 +12168,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_func_ticket_name() != 35248) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_dtt_checksum_func_ticket_of_public_topic() != 47723) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_func_ticket_of_secret() != 12582) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -12231,6 +12280,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_content() != 20589) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawrequest_fail() != 40078) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_is_open() != 13544) {

@@ -24,6 +24,8 @@ def run(options: argparse.Namespace) -> int:
     with dtt.Testnet(options.nodes, port=options.port) as testnet:
         print(json.dumps({"bootstrap": testnet.bootstrap}) if options.json else ",".join(testnet.bootstrap), flush=True)
         if sys.stdout.isatty() and not options.json:
-            print("\nIn other terminals:  DTT_BOOTSTRAP=... dtt chat NAME --public     Ctrl-C ends it.", file=sys.stderr)
+            print(
+                "\nIn other terminals:  DTT_BOOTSTRAP=... dtt chat NAME --public     Ctrl-C ends it.", file=sys.stderr
+            )
         _system.wait(ended)
     return 0

@@ -804,6 +804,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_func_ticket_name(
     ): Int
+    external fun uniffi_dtt_checksum_func_ticket_of_public_topic(
+    ): Int
     external fun uniffi_dtt_checksum_func_ticket_of_secret(
     ): Int
     external fun uniffi_dtt_checksum_func_ticket_of_text(
@@ -877,6 +879,8 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawrequest_author(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_content(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawrequest_fail(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_is_open(
     ): Int
@@ -1143,6 +1147,8 @@ internal object UniffiLib {
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawrequest_content(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawrequest_fail(`ptr`: Long,`details`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Unit
     external fun uniffi_dtt_fn_method_rawrequest_is_open(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Byte
     external fun uniffi_dtt_fn_method_rawrequest_refuse(`ptr`: Long,`reason`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -1373,6 +1379,8 @@ internal object UniffiLib {
     ): Byte
     external fun uniffi_dtt_fn_func_ticket_name(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_func_ticket_of_public_topic(`name`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
     external fun uniffi_dtt_fn_func_ticket_of_secret(`name`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_func_ticket_of_text(`text`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -1567,6 +1575,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_func_ticket_name() and 0xFFFF) != 35248) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_func_ticket_of_public_topic() and 0xFFFF) != 47723) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_func_ticket_of_secret() and 0xFFFF) != 12582) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -1676,6 +1687,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_content() and 0xFFFF) != 20589) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_fail() and 0xFFFF) != 40078) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_is_open() and 0xFFFF) != 13544) {
@@ -5428,6 +5442,11 @@ public interface RawRequestInterface {
     fun `content`(): kotlin.ByteArray
 
     /**
+     * Refuses because the handler has thrown. The details may hold a password or a path, so only this node's log gets them.
+     */
+    fun `fail`(`details`: kotlin.String)
+
+    /**
      * Whether the member still waits for an answer.
      */
     fun `isOpen`(): kotlin.Boolean
@@ -5596,6 +5615,22 @@ open class RawRequest: Disposable, AutoCloseable, RawRequestInterface
     }
     )
     }
+
+
+
+    /**
+     * Refuses because the handler has thrown. The details may hold a password or a path, so only this node's log gets them.
+     */override fun `fail`(`details`: kotlin.String)
+        =
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawrequest_fail(
+        it,
+
+        FfiConverterString.lower(`details`),_status)
+}
+    }
+
 
 
 
@@ -10383,8 +10418,8 @@ data class NodeConfig (
     val `stateDir`: kotlin.String? = null
     ,
     /**
-     * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
-     * all (`disabled`). These services also publish this node's addresses.
+     * Whether the node uses n0's address service to look up peers, and publishes its id and its relay there. By
+     * `default`, it does unless `relays` is a list of URLs.
      */
     val `addressLookups`: AddressLookups? = null
     ,
@@ -12341,13 +12376,19 @@ public object FfiConverterTypeAddressHints: FfiConverterRustBuffer<AddressHints>
 enum class AddressLookups {
 
     /**
-     * iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
+     * By n0's address service, unless the node has relays of its own. Such a node tries a peer at those relays
+     * instead.
      */
     PUBLIC,
     /**
      * Not at all: the node dials peers only at the addresses in their records.
      */
-    DISABLED;
+    DISABLED,
+    /**
+     * By n0's address service, even with relays of its own. Nodes of other implementations are found through that
+     * service.
+     */
+    ALWAYS;
 
 
 
@@ -15518,6 +15559,26 @@ public object FfiConverterTypeRawTicket: FfiConverter<RawTicket, RustBuffer.ByVa
     )
     }
 
+
+        /**
+         * The ticket of the public topic with this name.
+         */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+     suspend fun `ticketOfPublicTopic`(`name`: kotlin.ByteArray, `cancel`: RawCancel?) : RawTicket {
+        return uniffiRustCallAsync(
+        UniffiLib.uniffi_dtt_fn_func_ticket_of_public_topic(
+        FfiConverterByteArray.lower(`name`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),),
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterTypeRawTicket.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
 
         /**
          * The ticket of the topic with this name and secret.
