@@ -105,7 +105,7 @@ def test_deleted_and_dead_devices_do_not_return(sites: Sites) -> None:
     # Repairs come in the order of their names, so this one would be the last.
     target = {"zigbee-cabin/zone/target": "21"}
     home.retain("zigbee-cabin/zone/target", "21")
-    cabin.wait_until_retained(online | state | target)
+    at_cabin.wait_for("zigbee-cabin/zone/target 21")
     cabin.empty_broker()
     cabin.wait_until_retained(target)
     assert home.retained() == online | state | target

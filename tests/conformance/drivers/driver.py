@@ -392,8 +392,9 @@ async def end_process(id: str, how: str) -> None:
 
 
 async def main() -> None:
-    # Responses that are too large are logged as warnings.
-    logging.getLogger("dtt").setLevel(logging.ERROR)
+    # A scenario looks for a handler's exception among the package's warnings. Those of the engine would only fill the output.
+    for part in "node", "topic", "dht":
+        logging.getLogger(f"dtt.{part}").setLevel(logging.ERROR)
     tasks: dict[str, asyncio.Task[object]] = {}
     lines = asyncio.StreamReader(limit=1 << 24)
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
