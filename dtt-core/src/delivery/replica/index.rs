@@ -5,6 +5,7 @@
 
 mod arrivals;
 mod claims;
+mod dropped;
 mod eviction;
 mod forgotten;
 mod full_disk;
@@ -19,7 +20,7 @@ use std::{
     sync::Arc,
 };
 
-use self::{forgotten::Horizon, reunion::Reunion};
+use self::{dropped::Dropped, forgotten::Horizon, reunion::Reunion};
 use super::{
     backlog::Backlog,
     io::{Output, Urgency},
@@ -134,6 +135,9 @@ pub(super) struct Index {
     horizon: Option<Horizon>,
     /// Sessions up to this time were dropped, mere claims included.
     dropped_until: Option<Millis>,
+    dropped: Dropped,
+    /// When live subscribers last got `Lagged` for messages that lie before the window although they are owed.
+    lagged_at: Millis,
     waiting_bytes: usize,
     max_waiting: usize,
     /// The number of sessions at which the next eviction runs.
@@ -188,6 +192,8 @@ impl Index {
             appended: BTreeSet::new(),
             horizon: None,
             dropped_until: None,
+            dropped: Dropped::default(),
+            lagged_at: Millis::MIN,
             waiting_bytes: 0,
             max_waiting: probe::limit("reorder_bytes", max_waiting),
             evict_at: 0,

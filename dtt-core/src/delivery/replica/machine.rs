@@ -528,7 +528,7 @@ impl Replica {
     }
 
     fn evict(&mut self) {
-        for id in self.index.evict(self.now) {
+        for id in self.index.evict(self.now, |id| self.watchers.is_unsent(id)) {
             for link in self.links.active_mut() {
                 link.fetch.offers.remove(&id);
             }

@@ -64,6 +64,11 @@ impl Positions {
         self.next.max(self.abandoned)
     }
 
+    /// Live subscribers need no number before this one. Until they have got anything, the floor is only a guess.
+    pub(super) fn decided_end(&self) -> u64 {
+        if self.has_emitted { self.settled().max(self.floor) } else { self.abandoned }
+    }
+
     /// The awaited numbers that are neither delivered nor given up, as the first one and the end.
     pub(super) fn open_claims(&self) -> (u64, u64) {
         (self.settled(), self.awaited)

@@ -40,7 +40,8 @@ impl Slot {
 /// The times that decide which messages the subscribers get. A time that has not come yet is `Millis::MAX`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
-    /// Live subscribers get the messages that are younger than this, as far as a member holds them.
+    /// Live subscribers get the messages that are younger than this, as far as a member holds them. It moves past the sessions of which the
+    /// index has no trace left.
     pub(super) since: Millis,
     /// The join. Live subscribers get each younger message or a report of it.
     pub(super) joined: Millis,
@@ -96,6 +97,9 @@ pub(super) struct Session {
     pub(super) is_forked: bool,
     /// When its newest message was published, as known on arrival. Later claims cannot make the index drop the session early.
     pub(super) published_at: Option<Millis>,
+    /// When it turned out that members may have missed its last messages, which were old by then. Watchers get the session as if it had
+    /// published at this time.
+    pub(super) surfaced_at: Option<Millis>,
 
     pub(super) positions: Positions,
     /// The messages that have reached a subscriber or a log of another member. Only a member that reads nothing notes them.
@@ -139,10 +143,9 @@ impl Session {
         self.timeline.end()
     }
 
-    /// Whether the index can tell if its subscribers are owed the messages before `end`.
-    pub(super) fn has_ages_until(&self, end: u64) -> bool {
-        let dated_end = if self.is_undated { self.positions.proven() } else { self.end() };
-        dated_end >= end
+    /// The index can tell whether its subscribers are owed the messages before this number.
+    pub(super) fn dated_end(&self) -> u64 {
+        if self.is_undated { self.positions.proven() } else { self.end() }
     }
 
     /// The messages before this number are from before the first meeting with a peer. What gossip brings around that time is live,

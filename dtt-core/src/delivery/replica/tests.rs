@@ -187,9 +187,9 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
 
     let age = (member.second - 3) * 1000;
     member.claim(Have { marks: vec![(2, age), (3, 0)], ..have(job(2), 3, 0, Ranges::default()) });
-    assert_eq!(member.events(), ["Lagged"], "its second message was never delivered");
+    member.receive(job(2), 2, member.second, Arrival::Gossip);
     member.wait(30);
-    assert!(!member.events().contains(&"0".to_owned()), "the replayed message of the first job comes twice");
+    assert_eq!(member.events(), ["gap 1", "2"], "its first message was delivered, and so was that of the first job");
 
     let (_, hello, _) = member.apply(|replica| {
         let watch = replica.begin_watch(task, true).0;

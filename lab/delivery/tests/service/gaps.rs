@@ -54,6 +54,59 @@ fn a_partition_in_which_no_session_was_dropped_gives_no_report() {
     simulate(async |mut world| assert_eq!(reunite_at_host(&mut world, 100).await, (0, 8)));
 }
 
+/// An author without a log publishes the number 100, while the others see so many jobs that they drop the sessions of that time. Returns
+/// the other events of a reader two hops away: the numbers of the author's messages, and `None` for each report of a loss.
+async fn outlast_the_indexes(world: &mut World, jobs: u32, is_cut_off: bool) -> Vec<Option<u32>> {
+    let laptop = Machine::new(world);
+    laptop.network.set_limits([("index_sessions", 2)].into());
+    laptop.network.disturb_dht();
+    let [host] = world.swarm().await;
+    let author = laptop.start().await.meet(&host).await;
+    let reader = world.peer().await.meet_with(&host, with_options(JOB)).await;
+    let mut events = reader.topic.subscribe();
+    sleep(seconds(30.0)).await;
+
+    laptop.set_cut_off(is_cut_off);
+    sleep(seconds(30.0)).await;
+    author.publish(numbered(100..101, 4)).await;
+    sleep(seconds(900.0)).await;
+
+    // A session is dropped after 30 idle minutes, when another one comes. The streams are renewed before the author returns.
+    for number in 0..jobs {
+        sleep(seconds(if number == jobs - 2 { 1900.0 } else { 5.0 })).await;
+        run_job(world.peer().await, &host, number, 4).await;
+    }
+    sleep(seconds(1900.0)).await;
+    laptop.set_cut_off(false);
+    join_peer(&author, &host).await;
+    sleep(seconds(60.0)).await;
+
+    let mut seen = Vec::new();
+    while let Some(event) = events.try_next() {
+        match event {
+            Event::Received(message) if number(&message) >= jobs => seen.push(Some(number(&message))),
+            Event::Missed { .. } | Event::Lagged(_) => seen.push(None),
+            _ => {}
+        }
+    }
+    seen
+}
+
+#[test]
+fn a_message_that_is_older_than_the_dropped_sessions_still_comes() {
+    simulate(async |mut world| assert_eq!(outlast_the_indexes(&mut world, 6, true).await, [Some(100)]));
+}
+
+#[test]
+fn a_message_that_is_older_than_the_remnants_of_dropped_sessions_is_reported() {
+    simulate(async |mut world| assert_eq!(outlast_the_indexes(&mut world, 24, true).await, [None]));
+}
+
+#[test]
+fn an_idle_author_whose_session_was_dropped_without_a_trace_causes_no_report() {
+    simulate(async |mut world| assert_eq!(outlast_the_indexes(&mut world, 24, false).await, [Some(100)]));
+}
+
 /// A Have with too many holes offers a superset. The reader asks its host for such a message in vain, until it no longer believes the host.
 #[test]
 fn a_message_that_a_keeper_has_offered_before_it_had_it_is_not_missed() {

@@ -1,13 +1,13 @@
 //! Takes in what peers and the log say of a session.
 
-use super::{Forgotten, Index, Reason};
+use super::{Forgotten, Index, Reason, eviction::may_be_unasked};
 use crate::{
     base::{ids::SessionId, timeline::Millis},
     delivery::{
         replica::{
             io::{Output, Urgency},
             positions::Positions,
-            session::{Session, Window},
+            session::Session,
         },
         timers::{self, ms},
     },
@@ -100,6 +100,7 @@ impl Index {
         let window = self.window;
         let has_log = self.fills_log();
         let is_caught_up = self.store.log.as_ref().is_some_and(|log| log.is_caught_up());
+        let remnant = self.dropped.get(&id);
         let session = self.sessions.entry(id).or_default();
         let known_end = session.end();
         let was_announced = session.is_announced;
@@ -115,20 +116,20 @@ impl Index {
             session.contact_at = Some(now);
         }
 
-        let mut may_lose_messages =
-            !was_announced && self.forgotten.is_some() && may_have_been_dropped(session, &window, last);
-        if is_caught_up && !session.is_measured && end > known_end && id.author != self.own.author {
-            // No wrong clock hides a message from a member with a log.
-            let next = session.positions.next();
-            if self.dropped_until.is_none() {
-                session.positions.pin(next);
-            } else if !session.positions.has_emitted() {
-                // The subscribers may have had this session before the index dropped it, so no report may name its old messages.
-                may_lose_messages |= session.timeline.end_at(window.since) > next;
-            }
+        let is_news = end > known_end.max(remnant.known_end);
+        if is_news && last > window.met && may_be_unasked(now, last) {
+            session.surfaced_at = Some(now);
         }
-        if may_lose_messages {
-            self.outputs.push_back(Output::Lagged);
+        if is_news && is_caught_up && !session.is_measured && id.author != self.own.author {
+            // No wrong clock hides a message from a member with a log.
+            let next = session.positions.next().max(remnant.decided_end);
+            if !self.dropped.is_incomplete {
+                session.positions.pin(next);
+            } else if !session.positions.has_emitted() && session.timeline.end_at(window.since) > next {
+                // The subscribers may have had this session before the index dropped it, so no report may name its old messages.
+                self.lagged_at = now;
+                self.outputs.push_back(Output::Lagged);
+            }
         }
         if last > window.log_start && !session.is_owed_to_log {
             session.is_owed_to_log = true;
@@ -152,7 +153,7 @@ impl Index {
         if !was_announced {
             self.urgency = Urgency::Immediate;
         }
-        let owed = session.timeline.end_at(window.joined.max(window.since));
+        let owed = session.timeline.end_at(window.joined.max(window.since)).max(remnant.decided_end);
         let floor = session.positions.floor();
         if is_correction && session.positions.has_emitted() && owed < floor {
             self.give_up(now, id, owed, floor, Reason::Overtaken);
@@ -248,10 +249,4 @@ fn merge(session: &mut Session, now: Millis, have: &Have) -> bool {
         session.address.clone_from(&have.address);
     }
     is_correction
-}
-
-/// Whether a session that seems new has messages from the time that eviction has cut out of the window. The index then cannot tell how
-/// many of them were delivered.
-fn may_have_been_dropped(session: &Session, window: &Window, last_published: Millis) -> bool {
-    last_published > window.since && session.timeline.end_at(window.since) > session.timeline.end_at(window.met)
 }

@@ -74,6 +74,7 @@ impl Index {
     fn advance_one(&mut self, now: Millis, id: SessionId) {
         probe::reached("index step");
         self.set_floor(&id);
+        self.report_passed(now, &id);
         self.leave_log_behind(&id);
         self.pass_forgotten(&id);
         if self.may_release(&id) {
@@ -92,14 +93,16 @@ impl Index {
         }
     }
 
-    /// The floor rule: live subscribers get the messages that are younger than the window.
+    /// The floor rule: live subscribers get the messages that are younger than the window, unless they got them before the index dropped
+    /// the session.
     pub(super) fn set_floor(&mut self, id: &SessionId) {
         let has_log = self.fills_log();
         // A program gets what it published in earlier runs only as history.
         let since = if id.author == self.own.author && !self.wants_history() { Millis::MAX } else { self.window.since };
         let Some(session) = self.sessions.get_mut(id).filter(|it| !it.positions.has_emitted()) else { return };
         let earlier_floor = session.positions.floor();
-        session.positions.set_floor(session.timeline.end_at(since), has_log);
+        let by_age = session.timeline.end_at(since);
+        session.positions.set_floor(by_age.max(self.dropped.get(id).decided_end), has_log);
         // Without `delivery.in_order`, these messages may have gone to the log alone. Live subscribers are owed them now.
         let included = session.positions.floor().min(earlier_floor)..earlier_floor;
         for (_, (_, slot)) in session.waiting.extract_if(included, |_, (_, slot)| matches!(slot, Slot::Delivered)) {

@@ -65,7 +65,7 @@ impl Replica {
         let compared = compared.map(|(id, _)| id).filter(|id| only_authors.is_none() && !needs_have(id));
         let summary = watchers::summary(&self.index, has_log, compared);
 
-        let since = (self.index.window.since - ms(timers::RELAY_HORIZON)).min(self.index.log_reach());
+        let since = self.index.live_reach().min(self.index.log_reach());
         let mut watch = Watch {
             has_log,
             horizon_ms: age(self.now, since),
@@ -158,11 +158,15 @@ impl Replica {
         let own_from = self.own_from();
 
         // The time of the newest session that the peer has dropped, if this node does not know that session.
-        let forgotten = hello.forgotten.filter(|_| self.takes_messages());
-        let was_cut_off = forgotten.is_some_and(|(.., age)| self.index.reunion.report(self.now, age as Millis));
-        let is_known = |id, end| self.index.sessions.get(&id).is_some_and(|it| it.has_ages_until(end));
-        let forgotten = forgotten.filter(|(id, end, _)| !is_known(*id, *end));
-        let forgotten = forgotten.map(|(id, _, age)| (id, self.now - age as Millis));
+        let unknown = hello.forgotten.filter(|(id, end, _)| !self.index.knows(id, *end));
+        let unknown = unknown.map(|(id, _, age)| (id, self.now - age as Millis));
+        if let Some((_, at)) = unknown {
+            self.index.surface_after_separation(self.now, at);
+        }
+
+        let dropped_age = hello.forgotten.filter(|_| self.takes_messages()).map(|(.., age)| age as Millis);
+        let was_cut_off = dropped_age.is_some_and(|age| self.index.reunion.report(self.now, age));
+        let forgotten = unknown.filter(|_| self.takes_messages());
         let window = self.index.window;
         // This holds for a watch that has ended too, since its last Haves still enter the index.
         let is_new_lag = |(id, at)| at > window.met.max(window.since) && self.reported_lag.replace(id) != Some(id);
@@ -250,7 +254,7 @@ impl Replica {
             is_from_before_meeting = !link.is_reconciled();
         }
 
-        if !is_from_before_meeting && !self.index.sessions.contains_key(&id) {
+        if !is_from_before_meeting && !self.index.knows(&id, 0) {
             self.index.reunion.note_new_session(now, self.index.window.met, have);
         }
 
