@@ -412,7 +412,11 @@ impl Recovery<'_> {
             let Some(Entry::Message(message)) = &entry else { return true };
             let Some((session_id, number)) = message.id() else { return true };
             found.insert(&session_id, number);
-            found.sessions.entry(session_id).or_default().bytes += size;
+            let session = found.sessions.entry(session_id).or_default();
+            session.bytes += size;
+            if message.late {
+                session.note_late(number);
+            }
             oldest_ms = oldest_ms.min(message.read().map_or(u64::MAX, |envelope| envelope.head.sent_ms));
             payloads.extend(migration::payload_row(self.log, position, message));
             true

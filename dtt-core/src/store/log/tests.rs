@@ -155,6 +155,57 @@ async fn the_first_commit_after_a_failed_recovery_succeeds() {
 }
 
 #[tokio::test]
+async fn a_repaired_entry_is_late_if_the_damaged_one_was() {
+    let folder = Folder::new("late");
+    let log = folder.open(1 << 20).await;
+    // The second message comes after a later session of its author, and no gap has named it.
+    let ids = [session_id(1, 2), session_id(1, 1)];
+    let positions = ids.map(|id| {
+        assert!(log.add(message(id, 0)));
+        log.last()
+    });
+
+    let log = reopened(&folder, log).await;
+    for (id, position) in ids.into_iter().zip(positions) {
+        {
+            let state = &mut *log.lock();
+            let session = state.held.sessions.get_mut(&id).unwrap();
+            session.numbers.remove(0);
+            session.damaged.insert(position, 0);
+        }
+        assert!(log.add(message(id, 0)));
+    }
+
+    let log = reopened(&folder, log).await;
+    let is_late = |entry| matches!(entry, Some(Entry::Message(Stored { late: true, .. })));
+    assert_eq!(Vec::from_iter(entries(&log, 0).await.into_iter().map(is_late)), [false, true]);
+    log.close().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_trimmed_entry_that_is_in_the_file_again_frees_no_room_a_second_time() {
+    let (folder, author) = (Folder::new("come-back"), session_id(1, 1));
+    let log = folder.open(20_000).await;
+    log.add(message(author, 0));
+    let log = reopened(&folder, log).await;
+    // The index is as after the entry's removal, and the file as after the loss of that write.
+    let position = log.last();
+    {
+        let state = &mut *log.lock();
+        let session = state.held.sessions.get_mut(&author).unwrap();
+        session.trim(0, 1, position);
+        session.bytes = 0;
+        state.metadata.bytes = 0;
+    }
+
+    (1..40).for_each(|number| assert!(log.add(message(author, number))));
+    let log = reopened(&folder, log).await;
+    let stored = entries(&log, 0).await.into_iter().flatten().filter(|entry| matches!(entry, Entry::Message(_)));
+    assert_eq!(stored.map(|entry| entry.size() as u64).sum::<u64>(), log.health().bytes);
+    log.close().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_chatty_author_does_not_push_out_a_quiet_one() {
     let (folder, quiet, chatty) = (Folder::new("quiet"), session_id(1, 1), session_id(2, 1));
     let log = folder.open(50_000).await;

@@ -401,10 +401,15 @@ impl Log {
                     session.bytes += message.size() as u64;
                     state.metadata.bytes += message.size() as u64;
                 }
-                let is_late = session.missed.contains(number);
+                let is_late = session.was_late(number);
                 self.queue(state, position, session_id, Entry::Message(Stored { late: is_late, ..message }));
             }
-            None => self.append(state, session_id, Entry::Message(message)),
+            None => {
+                if message.late {
+                    session.note_late(number);
+                }
+                self.append(state, session_id, Entry::Message(message));
+            }
         }
         true
     }

@@ -161,10 +161,17 @@ impl<'a> Scan<'a> {
         let log = &self.reader.log;
         let entry = log.decrypt_entry(position, sealed);
         let is_only_copy = matches!(&entry, Some(Entry::Message(message)) if self.only_copies.contains(message));
+        let has_come_back = entry.as_ref().is_some_and(|entry| self.was_trimmed(entry));
         let (removal, keys) = match entry {
             Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
             None => self.removal_of_damaged(snapshot, position, sealed)?,
         };
+
+        // A stale page brings trimmed entries back. Subtracting their sizes a second time would let the log exceed its limit for good.
+        if has_come_back {
+            self.chosen.add(Removal { size: 0, ..removal }, keys);
+            return Ok(ControlFlow::Continue(()));
+        }
 
         let verdict = self.judge(&removal, is_only_copy);
         self.unvisited = self.unvisited.saturating_sub(removal.size);
@@ -196,6 +203,12 @@ impl<'a> Scan<'a> {
         let is_beside_only_copies = session_id.is_some_and(|id| self.only_copies.has_session(&id));
         let is_among_latest = self.has_spared && self.unvisited <= log.size / LATEST_SHARE;
         if is_among_latest && !is_beside_only_copies { Verdict::Stop } else { Verdict::Remove }
+    }
+
+    fn was_trimmed(&self, entry: &Entry) -> bool {
+        let Entry::Message(message) = entry else { return false };
+        let Some((id, number)) = message.id() else { return false };
+        self.reader.log.index(|held| held.session(&id).is_some_and(|session| session.trimmed.contains(number)))
     }
 
     /// An entry that this scan does not see would never be trimmed.

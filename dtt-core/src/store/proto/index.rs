@@ -9,6 +9,9 @@ use crate::base::{ids::SessionId, timeline::Timeline, trailing};
 
 /// Tombstones of one session. Beyond that, the oldest are merged.
 const MAX_TOMBSTONES: usize = 32;
+/// Ranges of late messages in one session. Only a log without `delivery.in_order` has more.
+#[cfg(feature = "net")]
+const MAX_LATE_RANGES: usize = 32;
 
 /// Which messages a member has in its log.
 #[derive(Debug, Clone, Default)]
@@ -61,6 +64,9 @@ pub(crate) struct Annex {
     /// The damaged messages that have only a placeholder. Their sizes are not counted.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(crate) placeholders: Ranges,
+    /// The messages that were stored with the flag `late` although no gap had named them, or a superset.
+    #[serde(deserialize_with = "trailing::or_default")]
+    late: Ranges,
 }
 
 /// What became of the messages of one of this node's sessions. Each stored field only grows.
@@ -117,6 +123,20 @@ impl Session {
     /// Whether a message is neither stored nor trimmed.
     pub(crate) fn wants(&self, number: u64) -> bool {
         !self.numbers.contains(number) && !self.trimmed.contains(number)
+    }
+
+    /// A message is stored with the flag `late`. The index has to know that, since damage takes the flag away with the entry.
+    #[cfg(feature = "net")]
+    pub(crate) fn note_late(&mut self, number: u64) {
+        if !self.was_late(number) {
+            self.annex.late.insert(number);
+            self.annex.late = std::mem::take(&mut self.annex.late).coarsened(MAX_LATE_RANGES);
+        }
+    }
+
+    /// Whether a message that the log has stored came after its turn.
+    pub(crate) fn was_late(&self, number: u64) -> bool {
+        self.missed.contains(number) || self.annex.late.contains(number)
     }
 
     /// Whether a message is on disk.
