@@ -211,9 +211,14 @@ def test_an_idle_keeper_saves_its_list_once_an_hour(shell: Shell, tmp_path: Path
     saved_in: list[int] = []
     minute = 0
     clock = mock.Mock(monotonic=lambda: 60 * minute, time=lambda: NOW + 60 * minute)
+
+    def replace(path: Path, content: bytes, _mode: int) -> None:
+        saved_in.append(minute)
+        path.write_bytes(content)
+
     with (
         mock.patch.object(saving, "time", clock),
-        mock.patch("dtt.cli._shared._files.replace", side_effect=lambda *_: saved_in.append(minute)),
+        mock.patch("dtt.cli._shared._files.replace", replace),
         contextlib.closing(recorder.Recorder(topic, shell.ids[0], tmp_path)) as contacts,
     ):
         for minute in range(100):
@@ -224,7 +229,7 @@ def test_an_idle_keeper_saves_its_list_once_an_hour(shell: Shell, tmp_path: Path
 
 
 class Watched:
-    """A recorder that can use only the public API, and the contents that it has taken from the log."""
+    """A recorder that can read messages only through the public API, and the contents that it has taken from the log."""
 
     def __init__(self, shell: Shell, topic: blocking.Topic, folder: Path) -> None:
         self.read: list[bytes] = []
@@ -232,6 +237,7 @@ class Watched:
         public = [name for name in dir(topic) if not name.startswith("_")]
         self.calls = mock.Mock(public, wraps=topic, id=topic.id)
         self.calls.stored_after.side_effect = self._stored_after
+        self.calls._native = mock.Mock(["log_record", "set_log_record"], wraps=topic._native)
         type(self.calls).neighbors = property(lambda _: topic.neighbors)
         self.recorder = recorder.Recorder(self.calls, shell.ids[-1], folder)
         shell.stack.enter_context(mock.patch.object(recorder, "STOP_WAIT", PATIENCE))

@@ -18,10 +18,11 @@ from test_cli_lists import PUMP
 from test_cli_scripts import PATIENT, Shell, ended
 
 import dtt
+from dtt import blocking
 from dtt.cli._keeper._contacts import file, recorder, saving, stored
 from dtt.cli._keeper._contacts.expected import Expected
 from dtt.cli._keeper._contacts.live import Span
-from dtt.cli._keeper._contacts.table import Contact, Table
+from dtt.cli._keeper._contacts.table import Contact, Members, Table
 
 ONE_WAY = "a holder would be a further member"
 
@@ -151,6 +152,101 @@ def test_a_crash_after_a_new_keepers_first_message_is_no_loss(shell: Shell, tmp_
     author = str(dtt.SecretKey((tmp_path / "new").read_bytes()).id)
     assert list(members(shell, folder)[1]) == [author]
     assert members(shell, folder, "--silent", "1h") == (0, {})
+
+
+def test_a_kill_does_not_hide_a_device_that_has_only_connected(shell: Shell, tmp_path: Path) -> None:
+    folder = tmp_path / "k"
+    keeper, _ = keep(shell, folder, shell.ticket_file)
+    with shell.member():
+        device = str(shell.ids[-1])
+        eventually(lambda: any(device in path.read_text() for path in folder.glob("members/[!.]*")), "it is saved")
+    keeper.kill()
+    keeper.wait()
+
+    keep(shell, folder, shell.ticket_file)
+    code, silent = members(shell, folder, "--silent", "0s")
+    assert (code, list(silent)) == (7, [device])
+
+
+def test_a_new_member_and_a_first_message_are_saved_without_waiting_for_the_minute(tmp_path: Path) -> None:
+    table = Table({}, {})
+    saved: list[list[int | None]] = []
+    with mock.patch.object(saving, "time", mock.Mock(monotonic=lambda: 0, time=lambda: NOW)):
+        saver = saving.Saver(tmp_path / "list", table, has_run_before=False)
+        for message_at in None, NOW - 2, NOW - 1:
+            visit(table, 1, NOW - 3, NOW - 3)
+            if message_at is not None:
+                table.note_message(key(1), 1, message_at, message_at)
+            saver.save_if_due()
+            after_crash, _ = file.decode((tmp_path / "list").read_bytes())
+            saved.append([row.last_message for row in after_crash.rows({}, NOW)])
+    assert saved == [[None], [NOW - 2], [NOW - 2]]
+
+
+def start_again(shell: Shell, topic: blocking.Topic, folder: Path, keeper: int = 0) -> Members:
+    """What a keeper lists once it has read its log, if only that log tells it of authors."""
+    listener = mock.Mock(take_span=Span, has_messages=lambda: False)
+    with mock.patch.object(recorder, "Listener", return_value=listener):
+        contacts = recorder.Recorder(topic, shell.ids[keeper], folder, has_run_before=topic.cursor_before(0) != 0)
+    contacts.read_log_if_due(topic.stats().stored_bytes)
+    eventually(lambda: contacts.table.cursor == topic.cursor_before(0), "the keeper reads its log")
+    # It is not closed, as after a kill.
+    return contacts.members("ticket", Expected(), NOW)
+
+
+def publish_as_new_device(shell: Shell) -> str:
+    with shell.member() as author:
+        author.confirm(author.post(b"reading"), 1, PATIENCE)
+    return str(shell.ids[-1])
+
+
+def test_a_known_device_gets_its_last_message_from_the_log_after_a_crash(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    topic.post(b"the keeper's own")
+    saved = Table({}, {}, topic.cursor_before(0))
+    device = publish_as_new_device(shell)
+    saved.note_neighbor(device, False, 5)
+    path = tmp_path / "members" / str(topic.id)[:16]
+    path.parent.mkdir()
+    path.write_bytes(file.encode(saved, NOW))
+
+    [row] = start_again(shell, topic, tmp_path).rows
+    assert row.id == device and row.last_message is not None and row.last_seen == row.last_message
+
+
+@pytest.mark.parametrize("is_own_log", [True, False])
+def test_a_new_keeper_that_is_killed_reports_a_loss_only_for_another_log(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_own_log: bool
+) -> None:
+    monkeypatch.setattr(stored, "SAMPLE_ENTRIES", 1)
+    topic = shell.member(log=tmp_path / "log")
+    start_again(shell, topic, tmp_path)
+    if not is_own_log:
+        (tmp_path / "earlier disk").mkdir()
+        start_again(shell, topic, tmp_path / "earlier disk")
+    devices = {publish_as_new_device(shell) for _ in range(3)}
+
+    found = start_again(shell, topic, tmp_path)
+    assert (found.problem is None, {row.id for row in found.rows} == devices) == (is_own_log, is_own_log)
+
+
+@pytest.mark.parametrize("is_own_backup", [True, False])
+def test_the_backup_of_a_keeper_that_began_with_a_copy_of_the_log_is_a_loss(
+    shell: Shell, tmp_path: Path, is_own_backup: bool
+) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    start_again(shell, topic, tmp_path)
+    publish_as_new_device(shell)
+    if not is_own_backup:
+        shutil.copytree(tmp_path / "members", tmp_path / "second/members")
+        start_again(shell, topic, tmp_path / "second", keeper=1)
+
+    # The keeper's former log had gone on to a cursor that this log does not know.
+    [path] = (tmp_path / "members").iterdir()
+    saved, _ = file.decode(path.read_bytes())
+    saved.cursor = topic.cursor_before(0) + 2**20
+    path.write_bytes(file.encode(saved, NOW))
+    assert (start_again(shell, topic, tmp_path).problem is None) == is_own_backup
 
 
 @pytest.mark.parametrize("cursor", [0, saving.UNKNOWN_CURSOR], ids=["killed", "stopped"])

@@ -28,7 +28,8 @@ def encode(table: Table, now: int) -> bytes:
     # 0.1.10 skips a further field, but would report another kind of line as damage. With the present hour in this line,
     # an idle keeper's file would change every hour.
     if cursor is not None:
-        lines.append(["stored", 0, 0, cursor])
+        token = [] if table.token is None else [table.token]
+        lines.append(["stored", 0, 0, cursor, *token])
     return "".join(f"{json.dumps(line)}\n" for line in lines).encode()
 
 
@@ -37,6 +38,7 @@ def decode(content: bytes) -> tuple[Table, int]:
     contacts: dict[str, Contact] = {}
     stored: dict[int, int] = {}
     cursor = None
+    token = None
     damaged = 0
     for line in filter(str.strip, _files.displayed(content).split("\n")):
         match _fields(line):
@@ -44,11 +46,13 @@ def decode(content: bytes) -> tuple[Table, int]:
                 stored[hour] = count
                 if rest and _is_cursor(rest[0]):
                     cursor = rest[0]
+                if len(rest) > 1 and isinstance(rest[1], str) and re.fullmatch("[0-9a-f]{16}", rest[1]):
+                    token = rest[1]
             case ["member", str(member), *rest] if re.fullmatch("[0-9a-f]{64}", member) and (found := _contact(rest)):
                 contacts[member] = found
             case _:
                 damaged += 1
-    return Table(contacts, stored, cursor), damaged
+    return Table(contacts, stored, cursor, token), damaged
 
 
 def _fields(line: str) -> list[object]:

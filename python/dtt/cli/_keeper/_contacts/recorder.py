@@ -9,7 +9,7 @@ from pathlib import Path
 
 import dtt
 from dtt import blocking
-from dtt.cli._keeper._contacts import saving, stored
+from dtt.cli._keeper._contacts import follower, saving, stored
 from dtt.cli._keeper._contacts.expected import FOLDER, Devices, Expected
 from dtt.cli._keeper._contacts.live import Listener, Span
 from dtt.cli._keeper._contacts.table import MAX_MEMBERS, Members, Table
@@ -32,7 +32,8 @@ class Recorder:
         self.topic = topic
         self._own_id = own_id
         self._folder = folder
-        self.table = Table({}, {})
+        new_token = follower.new_token()
+        self.table = Table({}, {}, token=new_token)
 
         self._log = stored.LogReader(topic, own_id, self.table)
         self._reading: threading.Thread | None = None
@@ -45,14 +46,25 @@ class Recorder:
         self._listener = Listener(topic, self.table)
 
         saved_cursor = self._saver.loaded_cursor
+        has_saved_token = self.table.token != new_token
+        own_name = follower.name(own_id, self.table.token)
+        last_follower = None
+        # The health check reports a closed topic and a failing log.
+        with contextlib.suppress(dtt.DttError, OSError):
+            last_follower = follower.read(topic)
+
         # A full table has dropped members on purpose.
         if has_run_before and saved_cursor is not None and len(saved_members) < MAX_MEMBERS:
-            # The health check reports a closed topic and a failing log.
+            has_followed = last_follower == own_name if has_saved_token and last_follower is not None else None
             with contextlib.suppress(dtt.DttError, OSError):
-                self._add_forgotten(saved_members | {str(own_id)}, saved_cursor)
+                self._add_forgotten(saved_members | {str(own_id)}, saved_cursor, has_followed)
         # After a crash, the next start can add the authors of this run only if the file has a cursor.
-        if self._saver.is_loaded and saved_cursor != self.table.cursor:
+        if self._saver.is_loaded and (saved_cursor != self.table.cursor or last_follower != own_name):
             self._saver.save()
+        # The file comes first, since it has what the comparison has found.
+        if self._saver.is_saved() and last_follower != own_name:
+            with contextlib.suppress(dtt.DttError, OSError):
+                follower.write(topic, own_name)
 
     def members(self, ticket_name: str, expected: Expected, now: int) -> Members:
         """The members, without this keeper and without removed keys."""
@@ -105,20 +117,23 @@ class Recorder:
             self.table.cursor = saving.UNKNOWN_CURSOR
         self._saver.save()
 
-    def _add_forgotten(self, known: set[str], saved_cursor: int) -> None:
+    def _add_forgotten(self, known: set[str], saved_cursor: int, has_followed: bool | None) -> None:
         """Compares the saved contacts with the ends of the log, since reading all of it would take too long.
 
-        A crash loses the members of its last minute, who follow the saved cursor. If that minute has more messages than
-        the start reads, a thread reads them later. An unknown author before the saved cursor is one whom the operator
-        has deleted.
+        A crash loses the times of its last minute, whose messages follow the saved cursor. If that minute has more
+        messages than the start reads, a thread reads them later. An unknown author before the saved cursor is one whom
+        the operator has deleted.
 
         But another log may have replaced the one that the cursor comes from. An unknown author at the oldest end then
         shows that the contacts do not cover this log. If that log has messages between its sampled ends, nothing shows
         that the contacts have their authors.
+
+        ``has_followed`` says whether these contacts were the last to follow this log. It is None if the file or the log
+        does not tell, as after 0.1.12.
         """
         end = self.topic.cursor_before(0)
         before_newest = self.topic.cursor_before(stored.SAMPLE_ENTRIES)
-        if stored.is_of_this_log(self.topic, saved_cursor):
+        if self._covers_log_up_to(saved_cursor, has_followed):
             newest = stored.sample_later_authors(self.topic, max(saved_cursor, before_newest))
             authors = newest.authors
             if self._has_messages_in((saved_cursor, before_newest), (newest.reached, end)):
@@ -131,13 +146,21 @@ class Recorder:
             explained = known | set(newest.authors) if saved_cursor == 0 else known
             has_unread = self._has_messages_in((oldest.reached, before_newest), (newest.reached, end))
             # A new keeper that is killed in its first minute may have stored many messages.
-            is_other_log = saved_cursor != 0
+            is_other_log = saved_cursor != 0 or has_followed is False
             if (is_other_log and has_unread) or oldest.authors.keys() - explained:
                 self._saver.note_loss()
             elif has_unread:
                 self._log.recover_after(saved_cursor)
 
-        self._log.add_unknown(authors)
+        self._log.add_authors(authors)
+
+    def _covers_log_up_to(self, saved_cursor: int, has_followed: bool | None) -> bool:
+        if saved_cursor == 0:
+            return has_followed is True
+        if not stored.is_of_this_log(self.topic, saved_cursor):
+            return False
+        # An older backup of this keeper does not know the cursor either, but has no author that is news.
+        return has_followed is not False or stored.knows_cursor(self.topic, saved_cursor)
 
     def _has_messages_in(self, *parts: tuple[int, int]) -> bool:
         return any(after < last and stored.has_messages_between(self.topic, after, last) for after, last in parts)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from dtt.cli._keeper._contacts import file
@@ -13,7 +14,7 @@ from dtt.cli._shared import _files, _notices, _system
 #: The subfolder of a keeper's folder that has a file for each topic.
 FOLDER = "members"
 
-#: How often a table with new contacts is saved, in seconds.
+#: How often changed times are saved, in seconds. A new member and a member's first message do not wait for that.
 SAVE_INTERVAL = 60
 
 #: How often the table is saved while members only stay connected, in seconds. An idle keeper lets its disk rest.
@@ -42,6 +43,7 @@ class Saver:
         #: The file's content as of the last rewrite. None if the file is missing, or a write has failed.
         self._saved: bytes | None = None
         self._saved_changes = 0
+        self._saved_firsts = 0
         self._saved_members: dict[str, Contact] = {}
         self._appended_bytes = 0
         self._rewritten_at = self._tried_at = time.monotonic()
@@ -76,20 +78,24 @@ class Saver:
         now = time.monotonic()
         has_news = self._saved is None or self._table.changes != self._saved_changes
         age = now - self._rewritten_at
-        if now - self._tried_at < SAVE_INTERVAL or (not has_news and age < IDLE_SAVE_INTERVAL):
-            return
-
-        size = len(self._saved or b"")
-        is_affordable = age >= min(size / REWRITE_RATE, IDLE_SAVE_INTERVAL)
-        self.save(is_whole=is_affordable or self._appended_bytes >= size)
+        if now - self._tried_at >= SAVE_INTERVAL and (has_news or age >= IDLE_SAVE_INTERVAL):
+            size = len(self._saved or b"")
+            is_affordable = age >= min(size / REWRITE_RATE, IDLE_SAVE_INTERVAL)
+            self.save(is_whole=is_affordable or self._appended_bytes >= size)
+        elif self._saved is not None and self._table.firsts != self._saved_firsts:
+            self._attempt(self._append_firsts)
 
     def save(self, is_whole: bool = True) -> None:
         self._tried_at = time.monotonic()
+        self._attempt(self._rewrite if is_whole else self._append_changes)
+
+    def is_saved(self) -> bool:
+        """Whether the last write has succeeded."""
+        return self._saved is not None
+
+    def _attempt(self, write: Callable[[], None]) -> None:
         try:
-            if is_whole:
-                self._rewrite()
-            else:
-                self._append_changes()
+            write()
         except OSError as error:
             if not self._has_warned:
                 _notices.tell(f"the list of members cannot be saved in {_files.shown(self._path)}: {error.strerror}")
@@ -135,6 +141,7 @@ class Saver:
 
         now = int(time.time())
         changes = self._table.changes
+        firsts = self._table.firsts
         members = self._table.contacts(now)
         content = file.encode(self._table, now)
         if content != self._saved or self._appended_bytes:
@@ -142,6 +149,7 @@ class Saver:
 
         self._saved = content
         self._saved_changes = changes
+        self._saved_firsts = firsts
         self._saved_members = members
         self._appended_bytes = 0
         self._rewritten_at = time.monotonic()
@@ -150,23 +158,44 @@ class Saver:
         """After a crash, an outdated time can only cause a false alarm. A forgotten device would cause none at all."""
         now = int(time.time())
         changes = self._table.changes
+        firsts = self._table.firsts
         cursor = self._table.cursor
         contacts = self._table.contacts(now)
         saved = self._saved_members
-        new = [member for member in contacts if member not in saved]
-        changed = [member for member in contacts if member in saved and contacts[member] != saved[member]]
+        new = self._unsaved_firsts(contacts)
+        changed = [member for member in contacts if member not in new and contacts[member] != saved[member]]
         changed.sort(key=lambda member: saved[member].last_seen)
-        appended = {member: contacts[member] for member in new + changed[:MAX_UPDATES]}
+        appended = new | {member: contacts[member] for member in changed[:MAX_UPDATES]}
 
+        self._append(appended, self._table.stored_by_hour(now), cursor, now)
+        self._saved_firsts = firsts
+        if len(changed) <= MAX_UPDATES:
+            self._saved_changes = changes
+
+    def _append_firsts(self) -> None:
+        now = int(time.time())
+        firsts = self._table.firsts
+        if new := self._unsaved_firsts(self._table.contacts(now)):
+            self._append(new, {}, None, now)
+        self._saved_firsts = firsts
+
+    def _unsaved_firsts(self, contacts: dict[str, Contact]) -> dict[str, Contact]:
+        """The members that the file lacks, or wrongly lists without a message."""
+
+        def is_first(member: str, contact: Contact) -> bool:
+            saved = self._saved_members.get(member)
+            return saved is None or (saved.last_message is None and contact.last_message is not None)
+
+        return {member: contact for member, contact in contacts.items() if is_first(member, contact)}
+
+    def _append(self, contacts: dict[str, Contact], stored: dict[int, int], cursor: int | None, now: int) -> None:
         # An editor may have left the last line without its end.
-        content = b"\n" + file.encode(Table(appended, self._table.stored_by_hour(now), cursor), now)
+        content = b"\n" + file.encode(Table(contacts, stored, cursor), now)
         with self._path.open("r+b") as opened:
             opened.seek(0, os.SEEK_END)
             opened.write(content)
             opened.flush()
             _files.flush(opened.fileno())
 
-        saved.update(appended)
-        if len(changed) <= MAX_UPDATES:
-            self._saved_changes = changes
+        self._saved_members.update(contacts)
         self._appended_bytes += len(content)

@@ -22,7 +22,8 @@ from dtt.cli._keeper._contacts.table import Contact, Table
 SAMPLE_ENTRIES = 100
 SAMPLE_BYTES = 4 << 20
 
-#: Logs begin at random cursors below 2^52, and each start skips up to 2^29. So only cursors of one log lie this close.
+#: Logs begin at random cursors below 2^52, and each start skips up to 2^29. So only cursors of one log, or of its
+#: copies, lie this close.
 MAX_CURSOR_DISTANCE = 1 << 40
 
 
@@ -54,9 +55,12 @@ def sample_authors(topic: blocking.Topic, after: int) -> Sample:
 
 def sample_later_authors(topic: blocking.Topic, cursor: int) -> Sample:
     """Like :func:`sample_authors`, but an older copy of the log, which does not know the cursor, has no authors."""
+    return sample_authors(topic, cursor) if knows_cursor(topic, cursor) else Sample({}, cursor)
+
+
+def knows_cursor(topic: blocking.Topic, cursor: int) -> bool:
     with topic.stored_after(cursor) as entries:
-        is_unknown = isinstance(next(entries, None), dtt.Lagged)
-    return Sample({}, cursor) if is_unknown else sample_authors(topic, cursor)
+        return not isinstance(next(entries, None), dtt.Lagged)
 
 
 def all_authors(topic: blocking.Topic, after: int, last: int) -> dict[str, Contact]:
@@ -88,7 +92,7 @@ def has_messages_between(topic: blocking.Topic, after: int, last: int) -> bool:
 
 
 def is_of_this_log(topic: blocking.Topic, cursor: int) -> bool:
-    """Also true for a cursor from a later state of the log, whose backup this file is."""
+    """Also true for a cursor from a later state of the log, whose backup this file is, and for one from a copy."""
     return cursor != 0 and abs(cursor - topic.cursor_before(0)) < MAX_CURSOR_DISTANCE
 
 
@@ -119,11 +123,9 @@ class LogReader:
         # If the keeper ends before that, its next start has to read this part again.
         self._table.cursor = cursor
 
-    def add_unknown(self, authors: dict[str, Contact]) -> None:
-        """Adds those authors of an earlier run that the table lacks."""
-        known = {*self._table.contacts(int(time.time())), str(self._own_id)}
-        unknown = {author: contact for author, contact in authors.items() if author not in known}
-        self._table.add_earlier(Table(unknown, {}))
+    def add_authors(self, authors: dict[str, Contact]) -> None:
+        """Notes the authors of an earlier run's messages."""
+        self._table.add_authors({author: contact for author, contact in authors.items() if author != str(self._own_id)})
 
     def advance(self, span: Span) -> None:
         """Goes on to the span's last message. If the span is empty, it goes on to the end of the log."""
@@ -132,7 +134,7 @@ class LogReader:
             self._uncounted = span.count
         try:
             if self._forgotten_after is not None:
-                self.add_unknown(all_authors(self._topic, self._forgotten_after, self._cursor))
+                self.add_authors(all_authors(self._topic, self._forgotten_after, self._cursor))
                 self._forgotten_after = None
             self._pass(span)
             self._table.cursor = self._cursor

@@ -69,7 +69,13 @@ class Members:
 class Table:
     """Any thread may use it."""
 
-    def __init__(self, contacts: Mapping[str, Contact], stored: Mapping[int, int], cursor: int | None = None) -> None:
+    def __init__(
+        self,
+        contacts: Mapping[str, Contact],
+        stored: Mapping[int, int],
+        cursor: int | None = None,
+        token: str | None = None,
+    ) -> None:
         self._lock = threading.Lock()
         self._contacts = dict(contacts)
         #: The number of stored messages, by the hour since the epoch.
@@ -79,12 +85,17 @@ class Table:
         self._listed: frozenset[str] = frozenset()
         #: Grows with each contact and each count of messages, but not while members only stay connected.
         self.changes = 0
+        #: Grows with each new member, and with each member's first message.
+        self.firsts = 0
         #: The authors of the log's messages up to this cursor have been noted. A file of 0.1.10 does not say that.
         self.cursor = cursor
+        #: A random text that the log has too, if this table has followed that log. A file of 0.1.12 has none.
+        self.token = token
 
     def add_earlier(self, earlier: Table) -> None:
         """Takes over the table of the keeper's earlier runs, which no other thread may use."""
         with self._lock:
+            self.token = earlier.token or self.token
             for hour, count in earlier._stored.items():
                 self._stored[hour] = self._stored.get(hour, 0) + count
 
@@ -96,6 +107,22 @@ class Table:
                     contact.last_message = contact.last_message or old.last_message
                     contact.nick = contact.nick or old.nick
                     contact.has_returned = True
+
+    def add_authors(self, authors: Mapping[str, Contact]) -> None:
+        """Takes over what the log shows of the messages that an earlier run has stored."""
+        with self._lock:
+            for author, found in authors.items():
+                contact = self._contacts.get(author)
+                if contact is None:
+                    self._contacts[author] = found
+                elif (found.last_message or 0) > (contact.last_message or 0):
+                    contact.has_returned |= contact.session not in (None, found.session)
+                    contact.session = found.session
+                    contact.last_message = found.last_message
+                    contact.last_seen = max(contact.last_seen, found.last_seen)
+                else:
+                    continue
+                self.changes += 1
 
     def note_neighbor(self, member: str, is_connected: bool, now: int) -> None:
         with self._lock:
@@ -117,6 +144,8 @@ class Table:
             contact = self._see(author, min(sent_at, now), now)
             contact.has_returned |= contact.session not in (None, session)
             contact.session = session
+            if contact.last_message is None:
+                self.firsts += 1
             contact.last_message = now
 
     def count_stored(self, messages: int, now: int) -> None:
@@ -171,6 +200,8 @@ class Table:
         if len(self._contacts) >= 2 * MAX_MEMBERS:
             self._trim()
 
+        if member not in self._contacts:
+            self.firsts += 1
         contact = self._contacts.setdefault(member, Contact(first_seen=at, last_seen=at))
         if at > contact.last_seen or contact.last_seen > now + CLOCK_TOLERANCE:
             contact.last_seen = at
