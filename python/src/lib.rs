@@ -8,6 +8,7 @@
 
 mod bytes;
 mod call;
+mod calling;
 mod config;
 mod diagnosis;
 mod error;

@@ -386,3 +386,49 @@ os.kept = (node, list(sys.modules.values()))
 """
     result = run_program(source, *testnet.bootstrap)
     assert (result.returncode, result.stderr) == (0, "")
+
+
+#: The native module runs this code of Python, and the code gives up the interpreter's lock until the interpreter ends.
+INSIDE_A_CALL = """
+import pathlib, sys, threading, time, dtt
+from dtt import _errors, _values
+inside = threading.Event()
+
+def linger(*_):
+    inside.set()
+    while True:
+        time.sleep(0.001)
+
+def error():
+    _errors._errno = linger
+    dtt.Ticket("no ticket")
+
+def value():
+    topic = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[2:])).start().join(
+        dtt.Ticket.create(), options="delivery.confirm_on_close=false")
+    topic.set("key", "content", stores=0)
+    _values.Value.__init__ = linger
+    topic.values(wait=False)
+
+def path():
+    class Slow:
+        __fspath__ = linger
+    config = dtt.NodeConfig()
+    object.__setattr__(config, "state_dir", Slow())
+    dtt._dtt.check_node_config(config)
+
+class Slow:
+    def __del__(self, sleep=time.sleep):
+        sleep(0.2)
+
+threading.Thread(target=globals()[sys.argv[1]], daemon=True).start()
+inside.wait()
+# The thread asks for the lock again while the interpreter clears its modules.
+sys.slow = Slow()
+"""
+
+
+@pytest.mark.parametrize("work", ["error", "value", "path"])
+def test_a_daemon_thread_inside_a_native_call_does_not_crash_the_exit(testnet: dtt.Testnet, work: str) -> None:
+    done = run_program(INSIDE_A_CALL, work, *testnet.bootstrap)
+    assert (done.returncode, done.stderr) == (0, "")
