@@ -11,7 +11,7 @@ use std::{
 use dtt_core::simulation::pages::Commit;
 use rand::{Rng, random_range, seq::IteratorRandom};
 use redb::{
-    BackendError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableHandle,
+    BackendError, ReadTransaction, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableHandle,
     backends::InMemoryBackend,
 };
 
@@ -107,7 +107,7 @@ struct Layout {
 }
 
 impl Layout {
-    /// Of a file that is damaged already, it has what comes before the damage.
+    /// Of a file that is damaged already, it has what comes before the damage in each table.
     fn of(file: &[u8]) -> Self {
         let layout = Arc::default();
         let _ = catch_unwind(AssertUnwindSafe(|| Self::read_all(file, &layout)));
@@ -129,15 +129,21 @@ impl Layout {
             ManuallyDrop::new(redb::Database::builder().create_with_backend(Observed(copy, layout.clone()))?);
         let reading = database.begin_read()?;
         for table in reading.list_tables()? {
-            for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table.name()))?.iter()? {
-                let (key, value) = row?;
-                // files.md has the layout.
-                if table.name() == "sessions" && !value.value().is_empty() {
-                    lock(layout).index_rows.push(value.value().to_vec());
-                }
-                if matches!(table.name(), "records" | "copies") && matches!(key.value().first(), Some(1 | 2)) {
-                    lock(layout).records.extend((!value.value().is_empty()).then(|| value.value().to_vec()));
-                }
+            // Damage to one table must not hide the later ones, or a fault that is meant for them would leave them intact.
+            let _ = catch_unwind(AssertUnwindSafe(|| Self::read_table(&reading, table.name(), layout)));
+        }
+        Ok(())
+    }
+
+    fn read_table(reading: &ReadTransaction, table: &str, layout: &Mutex<Self>) -> Result<(), redb::Error> {
+        for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table))?.iter()? {
+            let (key, value) = row?;
+            // files.md has the layout.
+            if table == "sessions" && !value.value().is_empty() {
+                lock(layout).index_rows.push(value.value().to_vec());
+            }
+            if matches!(table, "records" | "copies") && matches!(key.value().first(), Some(1 | 2)) {
+                lock(layout).records.insert(value.value().to_vec());
             }
         }
         Ok(())

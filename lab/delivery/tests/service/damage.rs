@@ -25,7 +25,7 @@ fn file(machine: &Machine) -> Vec<u8> {
 }
 
 /// Where the pages of a table begin, in the order of their keys.
-fn pages_of(machine: &Machine, table: &str) -> Vec<usize> {
+pub(crate) fn pages_of(machine: &Machine, table: &str) -> Vec<usize> {
     let file = file(machine);
     let commit = Commit::read(&file[..]).unwrap().unwrap();
     let tables = BTreeMap::from_iter(commit.user_tables(&mut Walk::default()).unwrap());
@@ -34,7 +34,7 @@ fn pages_of(machine: &Machine, table: &str) -> Vec<usize> {
     walk.pages.iter().map(|page| page.start as usize).collect()
 }
 
-fn zero(machine: &Machine, page: usize) {
+pub(crate) fn zero(machine: &Machine, page: usize) {
     let mut file = file(machine);
     file[page..][..PAGE].fill(0);
     lock(&machine.disk).overwrite("/log".as_ref(), &file);

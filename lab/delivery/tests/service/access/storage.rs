@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::scripted::{ACCESS, accept, accept_with, fails, invite, remove, tamper, team};
 use crate::{
+    damage::{pages_of, zero},
     machine::{Nat, lock},
     script::*,
     world::*,
@@ -237,6 +238,25 @@ fn an_owner_whose_log_lacks_its_list_admits_no_guest_and_collects_nothing() {
         assert_eq!((refusal, owner.topic.access().unwrap().role(id)), (Some(ErrorKind::NotAMember), None));
         let collecting = owner.call(|it| async move { it.collect_history(id, &[]).await });
         fails(collecting, ErrorKind::Refused, "no access list").await;
+    });
+}
+
+#[test]
+fn a_log_with_damaged_messages_lacks_its_list_exactly_if_both_tables_with_the_list_are_damaged_too() {
+    simulate(async |mut world| {
+        for (tables, lacks_list) in [(&["copies"][..], false), (&["records"], false), (&["copies", "records"], true)] {
+            let machine = Machine::new(&mut world);
+            let ticket = Ticket::managed(machine.id());
+            let owner = start(&machine, &ticket, only_log("/log")).await.unwrap();
+            owner.publish(numbered(0..24, 900)).await;
+            owner.exit().await;
+
+            let mut pages = vec![pages_of(&machine, "entries")[1]];
+            pages.extend(tables.iter().flat_map(|table| pages_of(&machine, table)));
+            pages.into_iter().for_each(|page| zero(&machine, page));
+            let owner = start(&machine, &ticket, only_log("/log")).await.unwrap();
+            assert_eq!((owner.topic.lacks_access_list(), has_received(&owner).await), (lacks_list, true), "{tables:?}");
+        }
     });
 }
 
