@@ -163,7 +163,7 @@ fn kept_to_the_end(model: &Model<'_>) -> BTreeSet<MessageId> {
 /// Whether a subscriber has to be told of a message that nobody holds any more.
 fn is_after_start(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId) -> bool {
     let (trace, own) = (model.trace, &model.trace.processes[subscriber.process]);
-    let began = trace.published[id].began;
+    let began = trace.published[id].began.saturating_sub(model.extra_age(id));
     let had_joined = |process: usize| trace.processes[process].joined.is_some_and(|joined| joined < began);
     let has_met = |process: usize| {
         let meeting = trace.processes[process].joined.map(|joined| joined + INTRODUCTION / 3..joined + INTRODUCTION);

@@ -23,6 +23,8 @@ pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const ACKNOWLEDGMENT_WAIT: Duration = Duration::from_secs(30);
 const NOTICING: Duration = Duration::from_secs(30);
+/// A node that is resumed has its log again within this time, even on a slow disk.
+const REOPENING: Duration = Duration::from_secs(5);
 const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// replication.md: a message may have been forgotten "If marks date it at most 60 s after the horizon".
 const AGE_TOLERANCE: Duration = Duration::from_secs(60);
@@ -51,16 +53,57 @@ impl Model<'_> {
             is_restart && self.member(process).log.is_some()
         };
         let mut later = (0..processes.len()).filter(|it| processes[*it].started >= self.trace.published[id].began);
-        !self.are_clocks_right() && later.any(is_reopened) || self.is_from_extension_with_wrong_clock(id)
+        !self.are_clocks_right() && later.any(is_reopened)
     }
 
-    /// logs.md counts a log as closed "while the node is suspended", so an app reopens its log to get its extension's message.
-    fn is_from_extension_with_wrong_clock(&self, id: &MessageId) -> bool {
-        let published = &self.trace.published[id];
-        let member = self.trace.processes[published.process].member;
-        let mut living = self.trace.living(published.at..published.at);
-        let has_app = living.any(|app| app < published.process && self.trace.processes[app].member == member);
-        has_app && self.sets_clock(member)
+    /// How much older than it is an extension's message may look. logs.md counts a log as closed "while the node is suspended", so an app
+    /// reopens its log to get that message. The message then looks older by as much as the machine's clock was set forward in between.
+    pub(super) fn extra_age(&self, id: &MessageId) -> Duration {
+        let (trace, published) = (self.trace, &self.trace.published[id]);
+        let extension = &trace.processes[published.process];
+        let mut living = trace.living(published.at..published.at);
+        if !living.any(|app| app < published.process && trace.processes[app].member == extension.member) {
+            return Duration::ZERO;
+        }
+
+        // The app gets its log when it is resumed after the extension's end. At the latest, that follows the last step.
+        let ended = extension.closed.or(extension.killed).unwrap_or(Duration::MAX);
+        let resumes = |(at, step): &(Duration, &Step)| {
+            *at >= ended && matches!(step, Step::Start(who) if *who == extension.member)
+        };
+        let resumed = self.timed_steps().find(resumes).map_or(Duration::MAX, |(at, _)| at + REOPENING);
+
+        let when_written = self.clock_offsets(extension.member, extension.started..published.at).into_iter().min();
+        let when_read = self.clock_offsets(extension.member, published.at..resumed).into_iter().max();
+        let seconds = when_read.unwrap_or(0) - when_written.unwrap_or(0);
+        Duration::from_secs(seconds.max(0).unsigned_abs())
+    }
+
+    fn timed_steps(&self) -> impl Iterator<Item = (Duration, &Step)> {
+        self.scenario.steps.iter().scan(Duration::ZERO, |now, (pause, step)| {
+            *now += *pause;
+            Some((*now, step))
+        })
+    }
+
+    /// The seconds by which a member's clock is off in this time. All clocks are set right after the last step.
+    fn clock_offsets(&self, member: usize, time: Range<Duration>) -> Vec<i64> {
+        let mut offsets = vec![0];
+        let mut last_step = Duration::ZERO;
+        for (at, step) in self.timed_steps() {
+            last_step = at;
+            if let Step::SetClock(who, offset) = step
+                && *who == member
+                && at <= time.end
+            {
+                if at < time.start {
+                    offsets.clear();
+                }
+                offsets.push(*offset);
+            }
+        }
+        offsets.extend((last_step < time.end).then_some(0));
+        offsets
     }
 
     /// guarantees.md: "The members' clocks agree within 15 minutes. Otherwise, members may be unable to connect." A neighbor whose
@@ -313,7 +356,7 @@ impl Model<'_> {
         if self.may_have_wrong_age(id) || !self.are_correct() {
             began
         } else {
-            began + MIN_FORGOTTEN_AGE - AGE_TOLERANCE
+            began + (MIN_FORGOTTEN_AGE - AGE_TOLERANCE).saturating_sub(self.extra_age(id))
         }
     }
 

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use dtt_core::MessageId;
 
 use super::{
-    model::{Model, ids},
+    model::{Model, OVERHEAD, ids},
     subscriber::Subscriber,
     violation,
 };
 use crate::world::CONVERGENCE;
 
-/// The files of a log take at most so many times its size, and so many bytes more.
+/// limits.md: the files of a log take "4 × (`log.size` + the write buffer + the waiting messages) + 4 MiB".
 const FILE_FACTOR: usize = 4;
 const FILE_BASE: usize = 4 << 20;
 
@@ -58,8 +58,33 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
         return Some(format!("guarantee 8: the log has {bytes} bytes"));
     }
     let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);
-    (answers.disk_bytes > size.max(largest) * FILE_FACTOR + FILE_BASE)
+    // limits.md: the write buffer is "a quarter of `log.size`, but at least 256 KiB and at most 16 MiB".
+    let buffer = (size / 4).clamp(256 << 10, 16 << 20);
+    let content = size.max(largest) + buffer + waiting_bytes(model, member);
+    (answers.disk_bytes > content * FILE_FACTOR + FILE_BASE)
         .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
+}
+
+/// How many bytes may have waited for earlier messages in a member's memory. By replication.md, those are at most "4 MiB plus 32 times
+/// `delivery.max_payload`". A message has not waited if a live subscriber got it later than the one before it.
+fn waiting_bytes(model: &Model<'_>, member: usize) -> usize {
+    let has_not_waited = |id: &MessageId| {
+        let Some(number) = id.number.checked_sub(1) else { return false };
+        model.processes_of(member).any(|process| {
+            let times = &model.delivered[process];
+            let earlier = times.get(&MessageId::new(id.author, id.session, number));
+            earlier.zip(times.get(id)).is_some_and(|(earlier, at)| earlier < at)
+        })
+    };
+
+    let mut bytes = 0;
+    for (id, published) in &model.trace.published {
+        let is_own = model.trace.processes[published.process].member == member;
+        if !is_own && model.fits(member, id) && !has_not_waited(id) {
+            bytes += published.size + OVERHEAD;
+        }
+    }
+    bytes.min((4 << 20) + 32 * model.scenario.members[member].max_payload)
 }
 
 /// files.md: a full log "deletes its messages in the order in which it has stored them". The reserve for quiet authors treats all messages

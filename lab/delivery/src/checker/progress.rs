@@ -20,6 +20,8 @@ use crate::{
 pub(super) const PROGRESS: Duration = Duration::from_secs(15);
 /// A payload is given up after so long without a piece.
 const PAYLOAD_WAIT: Duration = Duration::from_secs(30);
+/// replication.md: payloads that no neighbor holds may come "only four a second from each author".
+const FAR_DOWNLOAD: Duration = Duration::from_millis(250);
 
 pub(super) fn check_calls(model: &Model<'_>) -> Vec<String> {
     let trace = model.trace;
@@ -138,7 +140,9 @@ pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Op
         {
             continue;
         }
-        let held_back = wait_for_earlier(model, subscriber, id, came) + transfer_of_earlier(model, subscriber, id);
+        let held_back = wait_for_earlier(model, subscriber, id, came)
+            + transfer_of_earlier(model, subscriber, id)
+            + far_downloads(model, subscriber, id, came);
         let time = before(came, PROGRESS + held_back);
         if let Some(source) = model.source(process, id, time.clone()).filter(|_| !trace.was_congested(time.clone())) {
             return violation(4, id, &format!("does not come during {time:.1?}, although process {source} has it"));
@@ -160,6 +164,19 @@ fn transfer_of_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageI
     let (site, distance) = &model.scenario.remote_site;
     let distance = if site.contains(&own.member) { *distance } else { Duration::ZERO };
     (model.scenario.delay + distance) * (bytes / WINDOW) as u32
+}
+
+/// How long a process takes to ask for this payload and its author's earlier ones, as far as all its neighbors have declined them.
+fn far_downloads(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, came: Duration) -> Duration {
+    let (trace, published) = (model.trace, &model.trace.published[id]);
+    let since = published.at.max(trace.processes[subscriber.process].started);
+    let samples = trace.during(since..came.max(since));
+    let neighbors = samples.iter().flat_map(|sample| sample.neighbors_of(subscriber.process));
+    let largest_nearby = neighbors.map(|neighbor| model.member(neighbor).max_payload).max().unwrap_or(usize::MAX);
+
+    let earlier = subscriber.got.range(MessageId::new(id.author, 0, 0)..=*id).filter(|(_, at)| **at > since);
+    let sizes = earlier.filter_map(|(other, _)| trace.published.get(other)).map(|it| it.size);
+    FAR_DOWNLOAD * sizes.filter(|size| *size > largest_nearby.max(INLINE)).count() as u32
 }
 
 /// "When a message is lost" in delivery.md: how long a message may have been held back behind its author's earlier ones.

@@ -6,7 +6,7 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey, Ticket}
 
 use crate::{
     disks::{Audit, Contents, Has, Table},
-    machine::{Contact, Failure},
+    machine::{Contact, Failure, Lookup},
     redials::Redials,
     scenario::{Conduct, Invitation, Log, Member, Scenario, Step},
     trace::{
@@ -165,19 +165,54 @@ fn an_old_message_is_excused_only_for_a_log_whose_source_cannot_reach_the_measur
     }
 }
 
+/// The extension runs from 9 s to 11 s, and the app is resumed at 20 s.
 #[test]
-fn an_extensions_message_may_look_old_only_if_its_own_machine_had_a_wrong_clock() {
-    let may_have_wrong_age = |publisher: usize, wrong_clock: usize| {
+fn an_extensions_message_looks_older_only_by_what_its_clock_gains_until_the_app_reads_it() {
+    let extra_age = |publisher: usize, settings: &[(u64, usize, i64)]| {
         let mut run = Run::correct();
-        run.0.members[0].log = Some(Log::default());
-        run.0.steps.push((seconds(5), Step::SetClock(wrong_clock, -300)));
-        run.1.processes.push(Process { member: 0, started: seconds(9), ..Process::default() });
+        let mut steps = vec![(20, Step::Start(0)), (90, Step::Start(1))];
+        steps.extend(settings.iter().map(|(at, member, offset)| (*at, Step::SetClock(*member, *offset))));
+        steps.sort_by_key(|(at, _)| *at);
+        let mut now = 0;
+        for (at, step) in steps {
+            run.0.steps.push((seconds(at - std::mem::replace(&mut now, at)), step));
+        }
+
+        let extension = Process { member: 0, started: seconds(9), closed: Some(seconds(11)), ..Process::default() };
+        run.1.processes.push(extension);
         run.1.published.get_mut(&id(0)).unwrap().process = publisher;
-        super::model::Model::new(&run.0, &run.1, &run).may_have_wrong_age(&id(0))
+        super::model::Model::new(&run.0, &run.1, &run).extra_age(&id(0)).as_secs()
     };
-    assert!(may_have_wrong_age(2, 0));
-    assert!(!may_have_wrong_age(2, 1));
-    assert!(!may_have_wrong_age(0, 0));
+    assert_eq!(extra_age(2, &[(5, 0, -300), (15, 0, 0)]), 300);
+    assert_eq!(extra_age(2, &[(15, 0, 5)]), 5);
+    assert_eq!(extra_age(0, &[(5, 0, -300), (15, 0, 0)]), 0, "the app itself has published");
+    assert_eq!(extra_age(2, &[(5, 1, -300), (15, 1, 0)]), 0, "another machine's clock");
+    assert_eq!(extra_age(2, &[(5, 0, -300), (8, 0, 0)]), 0, "it is corrected before the extension starts");
+    assert_eq!(extra_age(2, &[(5, 0, -300), (30, 0, 0)]), 0, "it is corrected after the app has read the message");
+    assert_eq!(extra_age(2, &[(15, 0, -300)]), 0, "it is set back");
+}
+
+#[test]
+fn a_calm_swarm_evicts_only_for_a_member_that_wants_more_neighbors_or_misses_one() {
+    let violated = |change: fn(&mut Trace)| {
+        let mut run = Run::correct().with(change);
+        run.0.steps.push((seconds(100), Step::Start(0)));
+        run.1.processes[0].neighbor_downs.push((seconds(95), key(2)));
+        run.1.processes[1].neighbor_ups.push(seconds(95));
+        run.violated()
+    };
+    fn lookup(machine: usize, at: u64) -> Lookup {
+        Lookup { machine, began: seconds(at), publishers: Vec::new() }
+    }
+    fn failure(peer: usize, at: u64) -> Failure {
+        Failure { machine: 1, peer: key(peer), time: seconds(at)..seconds(at) }
+    }
+
+    assert_eq!(violated(|_| ()), ["dialing"]);
+    assert_eq!(violated(|trace| trace.lookups.push(lookup(1, 94))), NONE);
+    assert_eq!(violated(|trace| trace.lookups.extend([lookup(1, 90), lookup(0, 94)])), ["dialing"]);
+    assert_eq!(violated(|trace| trace.failures.push(failure(0, 5))), NONE);
+    assert_eq!(violated(|trace| trace.failures.extend([failure(0, 4), failure(4, 94)])), ["dialing"]);
 }
 
 #[test]

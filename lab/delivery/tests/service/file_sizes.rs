@@ -1,5 +1,5 @@
-//! The disk space that a log takes during a burst. limits.md: "4 × `log.size` + 4 MiB. If the largest message is larger than `log.size`,
-//! use that message's size in the formula."
+//! The disk space that a log takes during a burst. limits.md: "4 × (`log.size` + the write buffer + the waiting messages) + 4 MiB. If the
+//! largest message is larger than `log.size`, use that message's size in the formula." No message of the author waits.
 
 use std::sync::{Arc, Mutex};
 
@@ -48,7 +48,8 @@ fn a_burst_keeps_the_files_within_their_limit() {
             [(20_000, 125_000), (20_000, MIB), (250_000, 4_100), (MIB, 4_100), (7_000_000, 17_000)]
         {
             let peak = peak_of_burst(&mut world, log_size, message_size).await;
-            let limit = 4 * log_size.max(message_size) + 4 * MIB;
+            let buffer = (log_size / 4).max(MIB / 4);
+            let limit = 4 * (log_size.max(message_size) + buffer) + 4 * MIB;
             assert!(peak <= limit, "messages of {message_size} bytes in a log of {log_size}: the files have {peak}");
         }
     });
