@@ -233,6 +233,9 @@ pub enum Error {
          the data again"
     )]
     MessagesLost,
+    /// `sync` has found a file of this node that a keeper's log is too small for. Its kind is [`ErrorKind::Lost`].
+    #[error("a file of this node is not stored: {0}; raise that limit, and send the file again")]
+    FileLost(String),
     /// The time allowed for `confirm` is over, and a keeper has declined the message. Its kind is [`ErrorKind::Timeout`].
     #[error("confirm did not finish within {} ms: {why}", .after.as_millis())]
     Declined {
@@ -274,7 +277,7 @@ impl Error {
             Error::NotAMember(_) => ErrorKind::NotAMember,
             Error::Unsupported(_) => ErrorKind::Unsupported,
             Error::Busy => ErrorKind::Busy,
-            Error::Lost | Error::MessagesLost => ErrorKind::Lost,
+            Error::Lost | Error::MessagesLost | Error::FileLost(_) => ErrorKind::Lost,
             Error::System(_) => ErrorKind::System,
         }
     }

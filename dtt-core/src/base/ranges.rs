@@ -105,7 +105,6 @@ impl Ranges {
     }
 
     /// What is here and in `others`.
-    #[cfg(any(feature = "net", feature = "fuzzing"))]
     pub(crate) fn within(&self, others: &Self) -> Self {
         self.without(&self.without(others))
     }

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Bytes that wait in memory for a reader. It covers what members retransmit from memory by default, which may expire during a wait.
-const READ_AHEAD: usize = 8 << 20;
+pub(super) const READ_AHEAD: usize = 8 << 20;
 /// What a queued event costs beside its content.
 pub(crate) const EVENT_OVERHEAD: usize = 512;
 /// Less room than this is not worth a request.

@@ -9,7 +9,7 @@ use std::{
 use super::{
     coalescing::{coalesce, describes_state},
     event::Event,
-    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits, Queued, Source},
+    history::{Deferred, EVENT_OVERHEAD, History, HistoryLimits, Queued, READ_AHEAD, Source},
 };
 use crate::base::{sync::Unpoisoned, time::Instant};
 
@@ -152,11 +152,12 @@ impl Queue {
         self.lock().taken
     }
 
-    /// Waits until this many events fit, or the queue is empty. Returns false if it is closed.
+    /// Waits until this many events fit, or the queue is empty. None fits behind 8 MiB of messages. Returns false if it is closed.
     pub(crate) async fn wait_for_capacity(&self, events: usize) -> bool {
         std::future::poll_fn(|cx| {
             let mut state = self.lock();
-            let fits = state.events.is_empty() || state.events.len() + events <= self.capacity;
+            let has_room = state.events.len() + events <= self.capacity && state.bytes < READ_AHEAD;
+            let fits = state.events.is_empty() || has_room;
             if state.closed || fits || state.reads_ahead() {
                 return Poll::Ready(!state.closed);
             }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// The pause after a failed commit.
 pub(super) const COMMIT_BACKOFF: Duration = Duration::from_secs(1);
+/// How long a keeper's receipt waits for a commit.
+pub(super) const RECEIPT_DELAY: Duration = Duration::from_secs(1);
 /// How often an idle writer verifies that the log's files are in their places.
 pub(super) const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How long opening a topic's log waits for another node of the process that has it, and has not begun to close it.

@@ -10,6 +10,7 @@ use crate::{
     access::Access,
     delivery::{Delivery, Publisher, Resumer},
     discovery::KeepersInLog,
+    file_transfer::FileTransfer,
     gossip::{Gossip, Sender},
     peers::{Control, Handlers},
     presence::Presence,
@@ -40,6 +41,7 @@ pub(crate) struct Features {
     /// Set if the log saves the position of the first subscriber.
     pub(super) resumer: Option<Arc<Resumer>>,
     pub(super) named_readers: NamedReaders,
+    pub(super) files: FileTransfer,
     /// Set if closing waits for an acknowledgment.
     pub(super) confirming: Option<Confirming>,
 }

@@ -2,6 +2,7 @@ mod access;
 mod background;
 mod barrier;
 mod closing;
+mod files;
 mod keepers;
 mod log;
 mod members;

@@ -57,7 +57,7 @@ pub(crate) fn report(end: SyncEnd, topics: &[SyncFacts]) -> SyncReport {
 }
 
 /// Programs repeat a `sync` that is false. So an outcome is an error unless calling again can help.
-pub(crate) fn error(outcome: SyncOutcome, flush_error: Option<Error>) -> Option<Error> {
+pub(crate) fn error(outcome: SyncOutcome, flush_error: Option<Error>, file_error: Option<Error>) -> Option<Error> {
     let no_room = |problem: &str| Some(Error::TableFull(problem.into()));
     match outcome {
         SyncOutcome::Complete | SyncOutcome::TimedOut | SyncOutcome::Interrupted | SyncOutcome::KeeperLost => None,
@@ -67,7 +67,7 @@ pub(crate) fn error(outcome: SyncOutcome, flush_error: Option<Error>) -> Option<
         }
         SyncOutcome::TopicClosed => Some(Error::Closed("a topic of the node")),
         SyncOutcome::LogFailed => flush_error,
-        SyncOutcome::MessagesLost => Some(Error::MessagesLost),
+        SyncOutcome::MessagesLost => Some(file_error.unwrap_or(Error::MessagesLost)),
     }
 }
 

@@ -26,6 +26,7 @@ use crate::{
         findings::{Findings, KnownKeeper},
     },
     events::Event,
+    file_transfer::FileTransfer,
     gossip::{NeighborKind, OnSent, Role},
     peers::{Admission, Control, Handlers, V2Topic, stream_auth::StreamAuth},
     presence::Presence,
@@ -175,6 +176,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
             saved_keepers,
             resumer,
             named_readers: NamedReaders::default(),
+            files: FileTransfer::default(),
             confirming,
         }),
     })

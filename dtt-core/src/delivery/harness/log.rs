@@ -257,6 +257,12 @@ impl LogIndex for MemoryLog {
         }
     }
 
+    fn note_keeper_size(&self, id: &SessionId, log_size: u64) {
+        if let Some(session) = self.lock().held.sessions.get_mut(id) {
+            session.note_keeper_size(log_size);
+        }
+    }
+
     fn coverage(&self) -> Coverage {
         self.lock().coverage
     }

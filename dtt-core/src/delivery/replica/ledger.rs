@@ -55,6 +55,7 @@ impl Ledger {
         have: &Have,
     ) {
         let id = have.id;
+        let log_size = link.as_deref().and_then(Link::capacity).map(|capacity| capacity.log_size);
         let mut watch = link.and_then(Link::watch_mut);
         if index.conflicts_with(have) {
             self.conflicts.insert((id, peer));
@@ -75,7 +76,8 @@ impl Ledger {
             return;
         }
 
-        let acknowledged = have.confirmed.with(&have.trimmed).within(&published);
+        let unheld = if is_keeper { note_unheld_pieces(index, have, log_size) } else { Ranges::default() };
+        let acknowledged = have.confirmed.with(&have.trimmed).within(&published).without(&unheld);
         record(index, id, is_keeper, &acknowledged);
         if is_keeper && !have.declined.is_empty() {
             let declined = have.declined.within(&published);
@@ -83,9 +85,26 @@ impl Ledger {
         }
 
         if let Some(watch) = watch {
-            watch.acks.entry(id).or_default().update(now, have, &published);
+            let ack = watch.acks.entry(id).or_default();
+            ack.update(now, have, &published);
+            ack.decline_pieces(unheld);
         }
     }
+}
+
+/// The pieces of those files that a keeper cannot hold as a whole, whatever it acknowledges. It trims the first pieces for the last ones.
+/// Without a watch, the keeper's `log_size` is unknown, and no piece counts.
+fn note_unheld_pieces(index: &Index, have: &Have, log_size: Option<u64>) -> Ranges {
+    let unheld = index.store.logged(&have.id, |session| {
+        let too_large = session.pieces(|file| Some(file.needed_log_size()) > log_size);
+        // A log that was made larger since does not take back what it has trimmed.
+        let trimmed = session.pieces(|file| file.has_met_small_keeper).within(&have.trimmed);
+        too_large.with(&trimmed.without(&session.annex.receipts.stored))
+    });
+    if let Some((log, log_size)) = index.store.log.as_ref().zip(log_size).filter(|_| !unheld.is_empty()) {
+        log.note_keeper_size(&have.id, log_size);
+    }
+    unheld
 }
 
 /// Records that a keeper has stored these messages, or that another member has delivered them.
@@ -178,7 +197,17 @@ impl Evidence<'_> {
             return numbers.clone();
         }
         let open = self.index.store.read_receipts(id, |receipts| numbers.without(&receipts.delivered));
-        self.without_acks(id, open, false)
+        // A reader without a log must not hide that the keeper is too small for a file.
+        self.without_acks(id, open, false).with(&self.unheld_pieces(id, numbers))
+    }
+
+    /// Those of the numbers that belong to a file which a linked keeper cannot hold.
+    fn unheld_pieces(&self, id: &SessionId, numbers: &Ranges) -> Ranges {
+        if self.index.store.logged(id, |session| session.annex.files.is_empty()) {
+            return Ranges::default();
+        }
+        let acks = self.links.active_remote().filter_map(|(_, link)| link.ack(id));
+        Ranges::of_all(acks.flat_map(|ack| ack.unheld_pieces.iter())).within(numbers)
     }
 
     /// Those of the numbers that no named keeper acknowledges. A receipt does not say whose it is, so only the present watches count.

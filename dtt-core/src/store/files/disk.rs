@@ -285,6 +285,27 @@ pub(crate) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     Ok(file)
 }
 
+/// Reads an open file without moving its position.
+pub(crate) fn reader_of(file: File) -> io::Result<Box<dyn StorageBackend>> {
+    Ok(Box::new(OpenFile::new(file)?))
+}
+
+/// Makes a folder and its missing parents. Their names survive a loss of power.
+pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return Ok(());
+    }
+    let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !folder.exists();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    for folder in missing.into_iter().rev() {
+        fs::create_dir_all(folder)?;
+        #[cfg(unix)]
+        files::sync_directory(folder)?;
+    }
+    Ok(())
+}
+
 /// Makes a file private that an earlier version has made.
 pub(crate) fn restrict(path: &Path) {
     #[cfg(feature = "simulation")]

@@ -74,6 +74,7 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         runtime: Spawner::current(),
         read_permits: Semaphore::new(MAX_PEER_READS),
         known_records: Default::default(),
+        new_receipts: Default::default(),
         partials: Default::default(),
     });
 
@@ -177,7 +178,8 @@ impl Recovery<'_> {
                     }
                 };
 
-                let id = if let Entry::Message(message) = &entry { message.id() } else { None };
+                let message = if let Entry::Message(message) = &entry { Some(message.clone()) } else { None };
+                let id = message.as_ref().and_then(|message| message.id());
                 // Records that the database has already are leftovers, which a newer one may have overwritten in part.
                 let is_new = self.add(entry, record.follows_damage || !losses.is_empty());
                 is_damaged |= is_new && record.follows_damage;
@@ -185,7 +187,9 @@ impl Recovery<'_> {
                 if let Some((session_id, number)) = id.filter(|_| is_new) {
                     log.abandon(&session_id, 0, number);
                 }
-                log.note_published(id);
+                if let Some(message) = &message {
+                    log.lock().note_published(message);
+                }
             }
             if is_damaged {
                 tracing::warn!(target: "dtt::topic", "the journal {} is damaged", path.display());

@@ -78,9 +78,20 @@ impl LogIndex for Log {
         let Some(session) = state.held.sessions.get_mut(id) else { return };
         let before = session.annex.receipts.clone();
         update(&mut session.annex.receipts);
-        // This starts no commit. If a receipt is lost in a crash, the member sends it again.
+        // If a receipt is lost in a crash, the member sends it again. But a program shows its progress by those of keepers, also offline.
+        if session.annex.receipts.stored != before.stored {
+            self.new_receipts.notify_one();
+        }
         if session.annex.receipts != before {
             state.unwritten.sessions.insert(*id);
+        }
+    }
+
+    fn note_keeper_size(&self, id: &SessionId, log_size: u64) {
+        let state = &mut *self.lock();
+        if state.held.sessions.get_mut(id).is_some_and(|session| session.note_keeper_size(log_size)) {
+            state.unwritten.sessions.insert(*id);
+            self.work.notify_one();
         }
     }
 

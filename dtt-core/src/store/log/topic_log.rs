@@ -48,7 +48,10 @@ use crate::{
     },
     wire::{
         LogKey,
-        v2::replication::{MAX_AGE, hash64},
+        v2::{
+            piece::Piece,
+            replication::{MAX_AGE, hash64},
+        },
     },
 };
 
@@ -84,6 +87,8 @@ pub(crate) struct Log {
     pub(crate) status: watch::Sender<Status>,
     /// Wakes the writer task.
     pub(crate) work: Arc<Notify>,
+    /// Makes the writer task commit soon, unless it has other work before.
+    pub(super) new_receipts: Notify,
     /// The per-peer rate limit. Its burst covers the whole log twice.
     pub(super) budget: Mutex<Budget>,
     /// Where its readers run. A program may subscribe on any thread.
@@ -229,6 +234,20 @@ impl State {
         self.held.sessions.values().filter_map(Session::trimmed_at).fold(self.progress.forgotten, u64::max)
     }
 
+    /// Marks the session of a message from the journal as one that `sync` answers for, and notes the file if the message is a piece.
+    pub(super) fn note_published(&mut self, message: &Stored) {
+        let Some((id, number)) = message.id() else { return };
+        let Some(session) = self.held.sessions.get_mut(&id) else { return };
+        if session.annex.receipts.answered.is_none() {
+            session.annex.receipts.answered = Some(number);
+            self.unwritten.sessions.insert(id);
+        }
+        if let Some(piece) = message.content().and_then(|content| Piece::from_bytes(&content).ok()) {
+            session.note_piece(number, &piece);
+            self.unwritten.sessions.insert(id);
+        }
+    }
+
     /// Checks what holds between two commits. It visits only what has changed, so it costs no more than a commit.
     pub(super) fn assert_invariants(&self) {
         if !cfg!(debug_assertions) {
@@ -297,8 +316,11 @@ impl Log {
         let records: Vec<_> = messages.iter().map(|message| Entry::Message(message.clone()).to_bytes()).collect();
         let mut journal = self.append_to_journal(&records)?;
         for message in messages {
-            self.add_aged(message.clone(), 0);
-            self.note_published(message.id());
+            // Under one lock, since a commit in between would empty the journal, and save a piece without its file.
+            let state = &mut *self.lock();
+            let now = self.now(state);
+            self.add_to(state, message.clone(), Some(now));
+            state.note_published(message);
         }
         journal.last = self.last();
         Ok(())
@@ -335,18 +357,6 @@ impl Log {
         }
     }
 
-    /// Marks the session of a message from the journal as one that `sync` answers for.
-    pub(super) fn note_published(&self, message: Option<(SessionId, u64)>) {
-        let state = &mut *self.lock();
-        if let Some((id, number)) = message
-            && let Some(session) = state.held.sessions.get_mut(&id)
-            && session.annex.receipts.answered.is_none()
-        {
-            session.annex.receipts.answered = Some(number);
-            state.unwritten.sessions.insert(id);
-        }
-    }
-
     /// Adds a message that is as old as its timestamp says. Returns false if it is there already, or was there once.
     pub(super) fn add(&self, message: Stored) -> bool {
         self.add_to(&mut self.lock(), message, None)
@@ -362,6 +372,11 @@ impl Log {
     /// The Unix time, by the confirmed clock if there is one.
     pub(super) fn now(&self, state: &State) -> Millis {
         self.time(state).unix_ms.unwrap_or_else(unix_ms).min(MAX_AGE) as Millis
+    }
+
+    /// The Unix time in milliseconds, if another member has confirmed the clock.
+    pub(crate) fn confirmed_time(&self) -> Option<u64> {
+        self.time(&self.lock()).unix_ms
     }
 
     /// Whether the file was locked again after a suspension, since the last call.

@@ -46,6 +46,11 @@ pub(super) enum Commit {
     Written,
 }
 
+enum Woken {
+    ByWork,
+    ByReceipts,
+}
+
 /// Ends all waits for a writer that has panicked or lost its runtime. The files stay as after a kill.
 struct EndOnDrop<'a>(&'a Log);
 
@@ -77,6 +82,7 @@ impl Writer {
             let step = move || {
                 // This step does all that was asked for so far, which would otherwise cause a second flush.
                 writer.log.work.notified().now_or_never();
+                writer.log.new_receipts.notified().now_or_never();
                 writer.step();
             };
             if task::blocking(step).await.is_none() {
@@ -97,13 +103,25 @@ impl Writer {
         let begin = Instant::now();
         loop {
             let wait = limit.saturating_sub(begin.elapsed()).min(timers::FILE_CHECK_INTERVAL);
-            if timeout(wait, self.log.work.notified()).await.is_ok() || begin.elapsed() >= limit {
-                return;
+            match timeout(wait, self.woken()).await {
+                Ok(Woken::ByWork) => return,
+                // The receipts of a burst share one commit.
+                Ok(Woken::ByReceipts) => return drop(timeout(timers::RECEIPT_DELAY, self.log.work.notified()).await),
+                Err(_) if begin.elapsed() >= limit => return,
+                Err(_) => {}
             }
             let writer = self.clone();
             if task::blocking(move || writer.tend_files().is_ok()).await != Some(true) {
                 return;
             }
+        }
+    }
+
+    async fn woken(&self) -> Woken {
+        tokio::select! {
+            biased;
+            () = self.log.work.notified() => Woken::ByWork,
+            () = self.log.new_receipts.notified() => Woken::ByReceipts,
         }
     }
 

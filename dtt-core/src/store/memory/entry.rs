@@ -68,6 +68,11 @@ impl Stored {
         Some((SessionId { author, session: head.session, signed }, head.number))
     }
 
+    /// What the author has published.
+    pub(crate) fn content(&self) -> Option<Bytes> {
+        self.payload.clone().or_else(|| Some(self.read()?.payload))
+    }
+
     pub(crate) fn detached(&self) -> Option<Detached> {
         self.read().filter(|envelope| envelope.head.detached).and_then(|it| Detached::from_bytes(&it.payload))
     }

@@ -46,6 +46,9 @@ pub(crate) trait LogIndex: Debug + Send + Sync {
     /// Calls `update` once with the receipts of one of this node's sessions, if the log has that session.
     fn update_receipts(&self, id: &SessionId, update: &mut dyn FnMut(&mut Receipts));
 
+    /// A keeper with this `log.size` takes the messages of one of this node's sessions.
+    fn note_keeper_size(&self, id: &SessionId, log_size: u64);
+
     fn coverage(&self) -> Coverage;
 
     fn note_start(&self, at: Millis);

@@ -99,12 +99,18 @@ impl Store {
     /// The messages that were published through this store and have no keeper's receipt. A log counts only those that it holds.
     pub(crate) fn unstored(&self) -> Amount {
         let mut unstored = self.read_log(unstored_in_log);
-        for (id, published) in &self.published {
-            let numbers = Ranges::of(0, published.messages);
-            let messages = self.read_receipts(id, |receipts| numbers.without(&receipts.stored).count());
-            unstored.add_part(messages, *published);
+        for (id, numbers) in self.unstored_without_log() {
+            unstored.add_part(numbers.count(), self.published[&id]);
         }
         unstored
+    }
+
+    /// The numbers of those messages, if there is no log. The oldest session comes first.
+    pub(crate) fn unstored_without_log(&self) -> impl Iterator<Item = (SessionId, Ranges)> {
+        self.published.iter().map(|(id, published)| {
+            let numbers = Ranges::of(0, published.messages);
+            (*id, self.read_receipts(id, |receipts| numbers.without(&receipts.stored)))
+        })
     }
 
     pub(crate) fn read_receipts<T>(&self, id: &SessionId, read: impl Fn(&Receipts) -> T) -> T {

@@ -69,6 +69,16 @@ impl MemoryStore {
         Some(&self.sessions.get(id)?.by_number.get(&number)?.1)
     }
 
+    /// What the author has published.
+    #[cfg(feature = "net")]
+    pub(crate) fn content(&self, id: &SessionId, number: u64) -> Option<Bytes> {
+        let (rank, envelope) = self.sessions.get(id)?.by_number.get(&number)?;
+        match self.payloads.get(rank) {
+            Some((.., content)) => Some(content.clone()),
+            None => Envelope::of_log(envelope).filter(|it| !it.head.detached).map(|it| it.payload),
+        }
+    }
+
     pub(crate) fn add(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8]) {
         if envelope.len() + OVERHEAD > self.limit || self.get(&id, number).is_some() {
             return;

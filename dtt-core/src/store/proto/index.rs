@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::Ranges;
+use super::{Ranges, SentFile};
 use crate::base::{ids::SessionId, timeline::Timeline, trailing};
 
 /// Tombstones of one session. Beyond that, the oldest are merged.
@@ -67,6 +67,9 @@ pub(crate) struct Annex {
     /// The messages that were stored with the flag `late` although no gap had named them, or a superset.
     #[serde(deserialize_with = "trailing::or_default")]
     late: Ranges,
+    /// The files that this node has published in the session, in the order of their numbers.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(crate) files: Vec<SentFile>,
 }
 
 /// What became of the messages of one of this node's sessions. Each stored field only grows.

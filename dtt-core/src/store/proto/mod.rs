@@ -1,10 +1,15 @@
 //! Which messages a member has in its log. This module does no I/O.
 
 mod index;
+#[cfg_attr(not(feature = "net"), allow(dead_code))]
+mod sent_files;
 
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(crate) use index::Receipts;
 pub use index::{Held, Session};
+pub(crate) use sent_files::SentFile;
+#[cfg(feature = "net")]
+pub(crate) use sent_files::{logged_size, needed_log_size};
 
 use serde::{Deserialize, Serialize};
 

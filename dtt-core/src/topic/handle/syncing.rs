@@ -47,6 +47,7 @@ impl Topic {
             since,
             lost: UnansweredMessages::new(),
             flush_error: None,
+            file_error: None,
             facts: SyncFacts { has_closed: self.state().is_none(), ..SyncFacts::default() },
         }
     }
@@ -71,6 +72,8 @@ pub(crate) struct TopicSync {
     /// The call's messages, if some of them are lost.
     lost: UnansweredMessages,
     flush_error: Option<Error>,
+    /// Set if the lost messages include a file that a keeper is too small for.
+    file_error: Option<Error>,
     facts: SyncFacts,
 }
 
@@ -90,6 +93,7 @@ impl TopicSync {
         self.facts = facts;
         self.flush_error = flush_error;
         if facts.has_stranded_message {
+            self.file_error = self.topic.file_error(&messages);
             self.lost = messages;
         } else if self.is_complete() {
             self.note_answered(&messages);
@@ -155,7 +159,8 @@ impl TopicSync {
     /// The error that `sync` gives for the outcome of a call on these topics.
     pub(crate) fn error(topics: &[Self], outcome: SyncOutcome) -> Option<Error> {
         let flush_error = topics.iter().find_map(|sync| sync.flush_error.clone());
-        sync::error(outcome, flush_error)
+        let file_error = topics.iter().find_map(|sync| sync.file_error.clone());
+        sync::error(outcome, flush_error, file_error)
     }
 
     /// No later call reports the loss. So nothing may be awaited between this and telling the program.

@@ -42,6 +42,8 @@ mod keys;
 mod merkle;
 mod part;
 mod period;
+#[doc(hidden)]
+pub mod piece;
 mod record;
 #[cfg(any(feature = "simulation", feature = "fuzzing"))]
 #[doc(hidden)]

@@ -16,6 +16,7 @@ mod durability;
 mod entropy;
 mod file_sizes;
 mod file_systems;
+mod files;
 mod fleet;
 mod full_disk;
 mod gaps;

@@ -11,6 +11,8 @@ pub(crate) struct Ack {
     pub(crate) confirmed: Ranges,
     pub(crate) trimmed: Ranges,
     pub(crate) declined: Ranges,
+    /// Those of `declined` that this node has put there, since the peer's log cannot hold their whole file.
+    pub(crate) unheld_pieces: Ranges,
     pub(crate) end: u64,
     pub(crate) settled: u64,
     /// The number after the last one that the peer holds.
@@ -39,6 +41,15 @@ impl Ack {
         }
         self.settled = have.settled;
         self.held_end = have.held.end().unwrap_or(0);
+    }
+
+    pub(crate) fn decline_pieces(&mut self, pieces: Ranges) {
+        if !pieces.is_empty() {
+            self.confirmed = self.confirmed.without(&pieces);
+            self.trimmed = self.trimmed.without(&pieces);
+            self.declined = self.declined.with(&pieces);
+        }
+        self.unheld_pieces = pieces;
     }
 
     /// The newest numbers, which a keeper has received and has neither written nor declined, as while its disk is full.

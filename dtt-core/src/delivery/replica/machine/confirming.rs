@@ -64,9 +64,11 @@ impl Replica {
         let Some(confirm) = call.and_then(|call| self.confirms.get_mut(&call)) else { return };
         let Some(have) = have.filter(|have| have.id == confirm.id) else { return };
         self.ledger.note(self.now, &mut self.index, (task.peer, true), None, &have);
+        // Only a watch tells whether the keeper's log can hold a piece's whole file.
+        let is_piece = self.index.store.logged(&have.id, |session| session.pieces(|_| true).contains(confirm.number));
         if self.ledger.has_conflict(have.id, task.peer) {
             self.has_conflict |= have.id == self.index.own;
-        } else if have.confirmed.contains(confirm.number) {
+        } else if have.confirmed.contains(confirm.number) && !is_piece {
             confirm.query.get_or_insert_default().stored_by.insert(task.peer);
         }
     }

@@ -12,14 +12,14 @@ use crate::{
     delivery::{
         replica::{
             catch_up::{CatchUp, Scope},
-            io::{Action, Stamp, TableKind},
+            io::{Action, Stamp, TableKind, UnansweredMessages},
             links::{Link, LinkState, Reason},
         },
         timers::{self, ms},
     },
     discovery::findings::KnownKeeper,
     gossip::NeighborKind,
-    wire::v2::replication::Advertisement,
+    wire::v2::replication::{Advertisement, Capacity},
 };
 
 impl Replica {
@@ -28,6 +28,22 @@ impl Replica {
     pub(crate) fn keepers(&self) -> BTreeSet<PeerId> {
         let known = self.links.active_peers(Link::is_keeper).into_iter().chain(self.directory.others());
         known.filter(|peer| self.links.get(peer).is_none_or(|link| !link.is_failing())).collect()
+    }
+
+    /// The limits of the connected keepers whose word counts for `sync`.
+    pub(crate) fn connected_keepers(&self) -> Vec<Capacity> {
+        let counts = |(peer, link): &(&PeerId, &Link)| link.is_connected() && self.links.counts_for_sync(peer);
+        self.links.active_remote().filter(counts).filter_map(|(_, link)| link.capacity()).collect()
+    }
+
+    /// A linked keeper that cannot hold a file with a piece among these messages, and that keeper's `log.size`.
+    pub(crate) fn small_keeper(&self, messages: &UnansweredMessages) -> Option<(PeerId, u64)> {
+        let is_small = |link: &Link| {
+            let mut acks = messages.iter().filter_map(|(id, numbers)| Some((link.ack(id)?, numbers)));
+            acks.any(|(ack, numbers)| !ack.unheld_pieces.within(numbers).is_empty())
+        };
+        let (keeper, link) = self.links.active_remote().find(|(_, link)| is_small(link))?;
+        Some((*keeper, link.capacity()?.log_size))
     }
 
     /// Brings discovery's list of the other keepers up to date. Returns whether it has changed.
