@@ -8,6 +8,7 @@
  * - a first program: nodes, topics, events and errors
  * - options and tickets
  * - confirmations, logs and retained values
+ * - files
  * - presence and requests
  * - managed topics
  * - changing a secret
@@ -557,6 +558,9 @@ typedef struct dtt_event_t dtt_event_t;
 // DTT_CLOSED, also calls that wait.
 typedef struct dtt_events_t dtt_events_t;
 
+// How far a received file has come: dtt_topic_save_piece. It never changes, and any thread may read it.
+typedef struct dtt_file_t dtt_file_t;
+
 // An invitation that can still be used. It belongs to a dtt_invitations_t, and is valid as long as that. Any thread may read it.
 typedef struct dtt_invitation_t dtt_invitation_t;
 
@@ -609,6 +613,12 @@ typedef struct dtt_testnet_t dtt_testnet_t;
 // payload within about 90 s is dropped. It has no message ids, logs, values, requests, presence or tickets, and their
 // calls fail with DTT_INVALID_ARGUMENT. For dtt_node_sync_report, such a topic is complete when it has a neighbor.
 typedef struct dtt_topic_t dtt_topic_t;
+
+// A message or a file of this node that no keeper has stored yet. It belongs to a dtt_uploads_t, and is valid as long as that list.
+typedef struct dtt_upload_t dtt_upload_t;
+
+// What no keeper had stored at one time: dtt_topic_unconfirmed. The list never changes, and any thread may read it.
+typedef struct dtt_uploads_t dtt_uploads_t;
 
 // The value of one key in a topic's table. It never changes, and any thread may read it.
 typedef struct dtt_value_t dtt_value_t;
@@ -1613,6 +1623,136 @@ uint64_t dtt_value_sent_at_ms(const dtt_value_t *value);
 
 // Frees a value of dtt_topic_get or dtt_watch_next. NULL is fine. Any thread, also in a forked child.
 void dtt_value_free(dtt_value_t *value);
+
+// Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those messages to
+// dtt_topic_save_piece.
+//
+// It returns once the whole file is flushed to this node's log, which works offline. While members are connected, it goes at their
+// pace. `timeout_ms` may be DTT_FOREVER. dtt_topic_unconfirmed shows the progress. Afterward, dtt_node_sync waits until a keeper has
+// the file.
+//
+// After a kill or a timeout, call it again with the same file and note. If the node has kept its id, the call continues behind the last
+// piece in the log. A file that a keeper has confirmed, or that dtt_node_sync has reported as lost, is sent anew. A topic sends one file
+// at a time.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the topic has no log, the file cannot be opened or changes while it is read, the note is too long, or
+//   `delivery.max_payload` is below the size of a piece.
+// - DTT_SYSTEM: the file and the unconfirmed messages exceed three quarters of `log.size`, or every connected keeper has too small a
+//   limit. Nothing was published then. The disk may also have failed.
+// - DTT_TIMEOUT: the file is unfinished after `timeout_ms`.
+// - DTT_REFUSED: the topic is managed, and this node may not write.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_send_file(dtt_topic_t *topic,
+                                 const char *path,
+                                 const uint8_t *note,
+                                 size_t note_len,
+                                 uint64_t timeout_ms,
+                                 dtt_error_t **error);
+
+// Saves a received piece of a file in a folder, and tells how far that file has come. `*out` is NULL if the event is no piece.
+// Otherwise, free the result with dtt_file_free.
+//
+// It returns when the piece is on disk, so the event then counts as handled. Pieces may come in any order, and more than once. With the
+// last piece, the file is verified, and dtt_file_path gives its path. The path comes again after a kill, and once for each time that the
+// file is sent again.
+//
+// The folder is made if need be, and only one process may save into it. Incomplete files lie in its subfolder `.dtt-partial`, until they
+// have got no piece for `log.keep`. A malformed piece, and a file that differs from its digest, give NULL and a warning in the log.
+//
+// Any thread, also inside a callback. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the topic has no log.
+// - DTT_SYSTEM: the folder cannot be written, as on a full disk. The call can be repeated.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_save_piece(dtt_topic_t *topic,
+                                  const dtt_event_t *event,
+                                  const char *folder,
+                                  dtt_file_t **out,
+                                  dtt_error_t **error);
+
+// dtt_topic_save_piece for a program that has freed the event, and has kept its dtt_event_author (DTT_ID_LEN bytes),
+// dtt_event_is_signed and dtt_event_data. It can also return DTT_BAD_LENGTH.
+dtt_status_t dtt_topic_save_piece_of(dtt_topic_t *topic,
+                                     const uint8_t *author,
+                                     size_t author_len,
+                                     bool is_signed,
+                                     const uint8_t *data,
+                                     size_t length,
+                                     const char *folder,
+                                     dtt_file_t **out,
+                                     dtt_error_t **error);
+
+// What the sender has said of the file. Any member can say anything, so never use it as a path unchecked. It is valid as long as `file`.
+// `length` may be NULL. An empty note has a length of 0, and its pointer may have any value. Any thread.
+const uint8_t *dtt_file_note(const dtt_file_t *file,
+                             size_t *length);
+
+// The file's size in bytes. 0 for NULL. Any thread.
+uint64_t dtt_file_size(const dtt_file_t *file);
+
+// How many of the file's bytes are in the folder. 0 for NULL. Any thread.
+uint64_t dtt_file_saved(const dtt_file_t *file);
+
+// Where the file is, in UTF-8. It is valid as long as `file`. NULL unless the piece has made the file whole and verified, and for NULL.
+// The name comes from the file's author and digest, and never from its note. Any thread.
+const char *dtt_file_path(const dtt_file_t *file);
+
+// Frees the result of dtt_topic_save_piece. The file on the disk stays. NULL is fine. Any thread, also in a forked child.
+void dtt_file_free(dtt_file_t *file);
+
+// Lists this node's messages and files that no keeper has stored yet: at most `limit`, the oldest first. Free the list with
+// dtt_uploads_free.
+//
+// It asks no other member, so it works offline. With a log, it includes earlier runs. A file has one row, whose dtt_upload_stored grows
+// while the file is uploaded. The newest file also stays listed while it is unfinished.
+//
+// A row also leaves the list when this node's own log trims it, so an empty list is no proof of delivery. For that, call dtt_node_sync.
+// Without a log, a message that has left the node's memory has an empty note and the size 0.
+//
+// Any thread. Returns DTT_OK, or:
+// - DTT_INVALID_ARGUMENT: the topic has protocol version 1.
+// - DTT_SYSTEM: the log cannot be read.
+// - DTT_CLOSED: the topic is closed.
+// - DTT_NULL, DTT_BAD_HANDLE: an argument is unusable.
+dtt_status_t dtt_topic_unconfirmed(dtt_topic_t *topic,
+                                   size_t limit,
+                                   dtt_uploads_t **out,
+                                   dtt_error_t **error);
+
+// The number of rows in a list. 0 for NULL. Any thread.
+size_t dtt_uploads_count(const dtt_uploads_t *uploads);
+
+// The row at this place, from 0 on. It is valid as long as the list. NULL after the last one. Any thread.
+const dtt_upload_t *dtt_uploads_get(const dtt_uploads_t *uploads, size_t index);
+
+// Frees a list with its rows. NULL is fine. Any thread, also in a forked child.
+void dtt_uploads_free(dtt_uploads_t *uploads);
+
+// The author of the message, or of the file's first piece: DTT_ID_LEN bytes that are valid as long as the row. With
+// dtt_upload_session and dtt_upload_number, it makes up that message's id. NULL for NULL. Any thread.
+const uint8_t *dtt_upload_author(const dtt_upload_t *upload);
+
+// The session of the message, or of the file's first piece. 0 for NULL. Any thread.
+uint64_t dtt_upload_session(const dtt_upload_t *upload);
+
+// The number of the message, or of the file's first piece. 0 for NULL. Any thread.
+uint64_t dtt_upload_number(const dtt_upload_t *upload);
+
+// The file's note, or the message's first 256 bytes. It is valid as long as the row. `length` may be NULL. An empty note has a length
+// of 0, and its pointer may have any value. Any thread.
+const uint8_t *dtt_upload_note(const dtt_upload_t *upload,
+                               size_t *length);
+
+// The size of the file or message, in bytes. 0 for NULL. Any thread.
+uint64_t dtt_upload_size(const dtt_upload_t *upload);
+
+// How many of those bytes this node has published. It is less than the size only for a file that is unfinished. 0 for NULL. Any thread.
+uint64_t dtt_upload_published(const dtt_upload_t *upload);
+
+// How many of those bytes a keeper has acknowledged. It is 0 for a message, which is acknowledged as a whole, and for NULL. Any thread.
+uint64_t dtt_upload_stored(const dtt_upload_t *upload);
 
 // Lists the other members of a version 2 topic, neighbors or not, as they are now. Free the list with dtt_members_free.
 //

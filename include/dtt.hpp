@@ -1196,6 +1196,44 @@ struct message_id {
     std::uint64_t number;
 };
 
+// A message or a file of this node that no keeper has stored yet: see dtt_topic_unconfirmed.
+struct upload {
+    // The id of the message, or of the file's first piece.
+    message_id id;
+    // The file's note, or the message's first 256 bytes.
+    std::vector<std::uint8_t> note;
+    // The size in bytes, how many of those this node has published, and how many a keeper has acknowledged.
+    std::uint64_t size;
+    std::uint64_t published;
+    std::uint64_t stored;
+
+    explicit upload(const dtt_upload_t *of)
+        : id{detail::id_at(dtt_upload_author(of)), dtt_upload_session(of), dtt_upload_number(of)}, size(dtt_upload_size(of)),
+          published(dtt_upload_published(of)), stored(dtt_upload_stored(of)) {
+        std::size_t length = 0;
+        const std::uint8_t *data = dtt_upload_note(of, &length);
+        note.assign(data, data + length);
+    }
+};
+
+// How far a received file has come: see dtt_topic_save_piece.
+struct saved_file {
+    // What the sender has said of the file. Any member can say anything, so never use it as a path unchecked.
+    std::vector<std::uint8_t> note;
+    // The size in bytes, and how many of those are in the folder.
+    std::uint64_t size;
+    std::uint64_t saved;
+    // Where the file is, once the piece has made it whole and it is verified.
+    std::optional<std::string> path;
+
+    explicit saved_file(const dtt_file_t *of) : size(dtt_file_size(of)), saved(dtt_file_saved(of)) {
+        std::size_t length = 0;
+        const std::uint8_t *data = dtt_file_note(of, &length);
+        note.assign(data, data + length);
+        if (const char *whole = dtt_file_path(of)) path = whole;
+    }
+};
+
 // The value of one key in a topic's table.
 struct value {
     std::string key;
@@ -1314,6 +1352,31 @@ public:
         detail::call(dtt_topic_cursor_before, handle_.get(), count, &cursor);
         return cursor;
     }
+
+    // Publishes a file as a run of messages, with a note of up to 1,024 bytes. Readers pass those messages to save_piece.
+    //
+    // It returns once the whole file is flushed to this node's log, which works offline. After a kill or a timeout, call it again with
+    // the same file and note, and it continues. It throws for the statuses of dtt_topic_send_file, such as DTT_SYSTEM if `log.size` is
+    // too small for the file.
+    void send_file(const std::string &path, bytes_view note = {}, duration limit = forever) const {
+        detail::call(dtt_topic_send_file, handle_.get(), detail::c_text("path", path), note.data(), note.size(), detail::ms(limit));
+    }
+    // This node's messages and files that no keeper has stored yet, the oldest first: see dtt_topic_unconfirmed.
+    std::vector<upload> unconfirmed(std::size_t limit = 100) const {
+        const detail::handle<dtt_uploads_t, dtt_uploads_free> all(detail::make<dtt_uploads_t>(dtt_topic_unconfirmed, handle_.get(), limit));
+        std::vector<upload> found;
+        while (const dtt_upload_t *one = dtt_uploads_get(all.get(), found.size())) found.emplace_back(one);
+        return found;
+    }
+    // Saves a received piece of a file in a folder. Returns nothing if the event is no piece: see dtt_topic_save_piece.
+    std::optional<saved_file> save_piece(event_view piece, const std::string &folder) const {
+        const detail::handle<dtt_file_t, dtt_file_free> file(
+            detail::make<dtt_file_t>(dtt_topic_save_piece, handle_.get(), piece.get(), detail::c_text("folder", folder)));
+        if (!file) return std::nullopt;
+        return saved_file(file.get());
+    }
+    std::optional<saved_file> save_piece(const event &piece, const std::string &folder) const { return save_piece(piece.view(), folder); }
+
     // Like broadcast, and returns the message's id.
     message_id post(bytes_view data) const {
         message_id out{};

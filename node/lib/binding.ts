@@ -171,6 +171,12 @@ export declare class Topic {
   storedBefore(cursor: string | undefined | null, count: number): Queue
   /** Saves the position of the topic's reader. */
   commit(cursor?: string | undefined | null): Call<undefined>
+  /** This node's messages and files that no keeper has stored yet. */
+  unconfirmed(limit: number): Call<Array<Upload>>
+  /** Publishes a file, and waits until it is flushed to the log. */
+  sendFile(path: string, note: Given): Call<undefined>
+  /** Saves a piece of a file in a folder. There is no result if the content is no piece. */
+  savePiece(author: string, signed: boolean, content: Given, folder: string): Call<Maybe<SavedFile>>
   /** Waits until all that is in the topic's log survives a loss of power. */
   flush(): Call<undefined>
   /** Writes a consistent copy of the log's file. */
@@ -390,6 +396,18 @@ export interface Removal {
   isPending: boolean
 }
 
+/** How far a received file has come. */
+export interface SavedFile {
+  /** What the sender has said of the file. Any member can say anything, so never use it as a path unchecked. */
+  note: Content
+  /** The file's size in bytes. */
+  size: number
+  /** How many of those bytes are in the folder. */
+  saved: number
+  /** Where the file is. It is set by the piece that makes the file whole, once the file is verified. */
+  path?: string
+}
+
 /** A place in the DHT that has the records of a topic for some time. */
 export interface Slot {
   /** When it begins: Unix time in minutes. It lasts 30 minutes, and one minute on a topic of protocol version 1. */
@@ -458,6 +476,20 @@ export declare function topicId(name: Given): string
 
 /** The present minute, as rotations get it. */
 export declare function unixMinute(): number
+
+/** A message or a file of this node that no keeper has stored yet. */
+export interface Upload {
+  /** The id of the message, or of the file's first piece. */
+  id: MessageId
+  /** The file's note, or the message's first 256 bytes. */
+  note: Content
+  /** The size of the file or message, in bytes. */
+  size: number
+  /** How many of those bytes this node has published. It is less than the size only for a file that is unfinished. */
+  published: number
+  /** How many of those bytes a keeper has acknowledged. It is 0 for a message, which is acknowledged as a whole. */
+  stored: number
+}
 
 /** The value of one key in a topic's table. */
 export interface Value {

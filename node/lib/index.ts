@@ -22,9 +22,11 @@ export type {
   OpenInvitation,
   PeerPath,
   Removal,
+  SavedFile,
   Slot,
   SlotRecord,
   SyncReport,
+  Upload,
   Value,
 } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';

@@ -12,6 +12,8 @@ import type {
   OpenInvitation,
   Queue,
   Removal,
+  SavedFile,
+  Upload,
   Value,
 } from './native.js';
 import { answer, type CancelableRequest } from './requests.js';
@@ -350,6 +352,57 @@ export class Topic implements AsyncIterable<Event> {
     const sent = this.protocol === 'v1' ? undefined : await this.broadcast(content, options);
     if (sent === undefined) throw new DttError('DTT_INVALID_ARGUMENT', 'topic: it has protocol version 1, whose messages have no id');
     return sent;
+  }
+
+  /**
+   * Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those
+   * messages to `savePiece`.
+   *
+   * It resolves once the whole file is flushed to this node's log, which works offline. While members are connected, it
+   * goes at their pace. `unconfirmed` shows the progress. Afterward, `Node.sync` waits until a keeper has the file.
+   *
+   * After a kill or an abort, call it again with the same file and note. If the node has kept its id, the call
+   * continues behind the last piece in the log.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: the topic has no log, the file cannot be opened or changes while it is read, or the note
+   *   is too long.
+   * - `DTT_SYSTEM`: `log.size` is too small for the file, on this node or on every connected keeper, or the disk has
+   *   failed.
+   * - `DTT_REFUSED`: the topic is managed, and this node may not write.
+   * - `DTT_CLOSED`: the topic is closed.
+   */
+  sendFile(path: string, note: Bytes = '', options?: Waiting): Promise<void> {
+    return call(() => this.#native.sendFile(text('path', path), wellFormed('note', note)), options?.signal);
+  }
+
+  /**
+   * This node's messages and files that no keeper has stored yet: at most `limit`, the oldest first.
+   *
+   * It asks no other member, so it works offline. With a log, it includes earlier runs. A row also leaves the list when
+   * this node's own log trims it, so an empty list is no proof of delivery. For that, call `Node.sync`.
+   */
+  unconfirmed(limit = 100, options?: Waiting): Promise<Upload[]> {
+    return call(() => this.#native.unconfirmed(limit), options?.signal);
+  }
+
+  /**
+   * Saves a received piece of a file in a folder, and tells how far that file has come. The result is `undefined` if
+   * the event is no piece.
+   *
+   * It resolves when the piece is on disk. Pieces may come in any order, and more than once. With the last piece, the
+   * file is verified, and the result has its `path`. The folder is made if need be, and only one process may save into
+   * it.
+   *
+   * It rejects with a `DttError`:
+   * - `DTT_INVALID_ARGUMENT`: the topic has no log.
+   * - `DTT_SYSTEM`: the folder cannot be written, as on a full disk. The call can be repeated.
+   * - `DTT_CLOSED`: the topic is closed.
+   */
+  async savePiece(event: Event, folder: string, options?: Waiting): Promise<SavedFile | undefined> {
+    if (event.type !== 'received') return undefined;
+    const author = event.author ?? event.deliveredFrom;
+    return call(() => this.#native.savePiece(author, event.signed, event.content, text('folder', folder)), options?.signal);
   }
 
   /** Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default. */

@@ -18,6 +18,7 @@ mod call;
 mod content;
 mod event;
 mod fault;
+mod files;
 mod ids;
 mod join_target;
 mod log;

@@ -12,6 +12,7 @@ use crate::{
     content::{Content, Given},
     event::state_name,
     fault::{Fault, Result},
+    files::{SavedFile, Upload},
     ids::{self, hex},
     maybe::Maybe,
     member::Member,
@@ -200,6 +201,36 @@ impl Topic {
         let cursor = cursor.map(|cursor| parse_cursor("cursor", &cursor)).transpose()?;
         // The commit takes its place in the order here, on the program's thread.
         Call::begin(self.0.get()?.commit(cursor))
+    }
+
+    /// This node's messages and files that no keeper has stored yet.
+    #[napi]
+    pub fn unconfirmed(&self, limit: f64) -> Result<Call<Vec<Upload>>> {
+        let (topic, limit) = (self.0.get()?.clone(), usize::try_from(whole("limit", limit)?).unwrap_or(usize::MAX));
+        Call::begin(async move { topic.unconfirmed(limit).await.map(|all| all.into_iter().map(Into::into).collect()) })
+    }
+
+    /// Publishes a file, and waits until it is flushed to the log.
+    #[napi]
+    pub fn send_file(&self, path: String, note: Given) -> Result<Call<()>> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.send_file(path, note.0).await })
+    }
+
+    /// Saves a piece of a file in a folder. There is no result if the content is no piece.
+    #[napi]
+    pub fn save_piece(
+        &self,
+        author: String,
+        signed: bool,
+        content: Given,
+        folder: String,
+    ) -> Result<Call<Maybe<SavedFile>>> {
+        let (topic, author) = (self.0.get()?.clone(), ids::node("author", &author)?);
+        Call::begin(async move {
+            let saved = topic.save_piece_of(author, signed, content.0.into(), folder.into()).await;
+            saved.map(|file| Maybe(file.map(SavedFile::from)))
+        })
     }
 
     /// Waits until all that is in the topic's log survives a loss of power.

@@ -69,8 +69,10 @@ if TYPE_CHECKING:
         UnsupportedError,
     )
     from dtt._events import Event, Events, Subscription, Watch
+    from dtt._files import SavedFile, Upload
     from dtt._joining import JoinOptions
     from dtt._members import Member, MemberChanged, MemberJoined, MemberLeft
+    from dtt._message_id import MessageId
     from dtt._node import Node, SyncReport
     from dtt._options import (
         AddressHints,
@@ -97,7 +99,7 @@ if TYPE_CHECKING:
     from dtt._rotation import SecretRotation
     from dtt._stats import DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats
     from dtt._testnet import Testnet
-    from dtt._topic import Joining, MessageId, Topic, TopicState
+    from dtt._topic import Joining, Topic, TopicState
     from dtt._values import Value
 
 __all__ = [
@@ -166,6 +168,7 @@ __all__ = [
     "Request",
     "RequestHandler",
     "Role",
+    "SavedFile",
     "SecretKey",
     "SecretRotation",
     "SecretSchedule",
@@ -189,6 +192,7 @@ __all__ = [
     "TopicStats",
     "UnconfirmedError",
     "UnsupportedError",
+    "Upload",
     "Value",
     "ValuesConfig",
     "Watch",
@@ -204,8 +208,10 @@ _NAMES = {
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
     "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LogLockedError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnconfirmedError UnsupportedError",  # noqa: E501
     "dtt._events": "Event Events Subscription Watch",
+    "dtt._files": "SavedFile Upload",
     "dtt._joining": "JoinOptions",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
+    "dtt._message_id": "MessageId",
     "dtt._node": "Node SyncReport",
     "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays SlowMembers TimeoutConfig TopicConfig ValuesConfig",  # noqa: E501
     "dtt._peek": "Slot SlotRecord SlotValue peek",
@@ -213,7 +219,7 @@ _NAMES = {
     "dtt._rotation": "SecretRotation",
     "dtt._stats": "DhtHealth FirstNeighbors NodeStats RefusedMessages RefusedRecords TopicStats",
     "dtt._testnet": "Testnet",
-    "dtt._topic": "Joining MessageId Topic TopicState",
+    "dtt._topic": "Joining Topic TopicState",
     "dtt._values": "Value",
 }
 _MODULES = {name: module for module, names in _NAMES.items() for name in names.split()}

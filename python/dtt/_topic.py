@@ -8,8 +8,9 @@ import typing
 import warnings
 import weakref
 from collections.abc import AsyncIterator, Callable, Generator, Iterable
+from pathlib import Path
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVar, cast
 
 from dtt import _closing, _dtt, _requests, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
@@ -19,8 +20,10 @@ from dtt._checks import Content, Duration, count, path_of, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._events import Event, Events, LogQueue, Reader, Subscription, Watch
+from dtt._files import SavedFile, Upload, saved_file, uploads
 from dtt._joining import Arguments, check_handler, check_thread
 from dtt._members import Member, id_of
+from dtt._message_id import MessageId
 from dtt._options import Protocol
 from dtt._requests import MemberResponse, RequestHandler
 from dtt._resuming import LoggedEvents, NamedReaderEvents, Position, ResumingEvents
@@ -34,17 +37,6 @@ _R = TypeVar("_R", bound=Reader[Any])
 
 #: The state of a topic.
 TopicState = Literal["looking_up", "joined", "alone"]
-
-
-class MessageId(NamedTuple):
-    """Which message it is, everywhere and for good. A :class:`Received` has the same three attributes."""
-
-    author: NodeId
-    """The node that wrote it."""
-    session: int
-    """The session in which the author sent it."""
-    number: int
-    """Its number within the session."""
 
 
 class _Node(typing.Protocol):
@@ -350,6 +342,17 @@ class BaseTopic:
         if self.protocol == "v1":
             raise InvalidArgumentError("topic: it has protocol version 1, whose messages have no id")
         return cast("_dtt.Call[tuple[NodeId, int, int]]", self._native.broadcast(content))
+
+    def _save_piece(
+        self, event: Event, folder: str | os.PathLike[str]
+    ) -> _dtt.Call[tuple[bytes, int, int, Path | None] | None] | None:
+        """None for an event that is no message."""
+        if not isinstance(cast(object, event), Event):
+            raise TypeError(f"event: an event is needed, not {type(event).__name__}")
+        target = path_of("folder", folder)
+        if not isinstance(event, Received):
+            return None
+        return self._native.save_piece(event.author or event.delivered_from, event.signed, event.content, target)
 
     def _of_own(self) -> Events:
         if self._own is None:
@@ -791,6 +794,67 @@ class Topic(BaseTopic):
             print(handled)  # prints: ['door open', 'door closed']
         """
         await _wait.result(self._native.commit(checked_cursor(cursor)))
+
+    async def unconfirmed(self, limit: int = 100) -> list[Upload]:
+        """Lists this node's messages and files that no keeper has stored yet: at most ``limit``, the oldest first.
+
+        It asks no other member, so it works offline. With a log, it includes earlier runs. A file has one row, whose
+        :attr:`Upload.stored` grows while the file is uploaded. The newest file also stays listed while it is unfinished.
+
+        A row also leaves the list when this node's own log trims it, so an empty list is no proof of delivery. For that,
+        call :meth:`Node.sync`. Without a log, a message that has left the node's memory has an empty note and the size 0.
+
+        Raises:
+
+        - InvalidArgumentError: the topic has protocol version 1.
+        - StorageError: the log cannot be read.
+        - ClosedError: the topic is closed.
+        """
+        return uploads(await _wait.result(self._native.unconfirmed(count("limit", limit))))
+
+    async def send_file(self, path: str | os.PathLike[str], note: Content = b"") -> None:
+        """Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those
+        messages to :meth:`save_piece`.
+
+        It returns once the whole file is flushed to this node's log, which works offline. While members are connected, it
+        goes at their pace, and has no time limit. :meth:`unconfirmed` shows the progress. Afterward, :meth:`Node.sync`
+        waits until a keeper has the file.
+
+        After a kill or a cancellation, call it again with the same file and note. If the node has kept its id, the call
+        continues behind the last piece in the log. A file that a keeper has confirmed, or that ``sync`` has reported as
+        lost, is sent anew. A topic sends one file at a time.
+
+        Raises:
+
+        - InvalidArgumentError: the topic has no log, the file cannot be opened or changes while it is read, the note is
+          too long, or ``delivery.max_payload`` is below the size of a piece.
+        - StorageError: the file and the unconfirmed messages exceed three quarters of ``log.size``, or every connected
+          keeper has too small a limit. Nothing was published then. The disk may also have failed.
+        - RefusedError: the topic is managed, and this node may not write.
+        - ClosedError: the topic is closed.
+        """
+        await _wait.result(self._native.send_file(path_of("path", path), note))
+
+    async def save_piece(self, event: Event, folder: str | os.PathLike[str]) -> SavedFile | None:
+        """Saves a received piece of a file in a folder, and tells how far that file has come. None if the event is no piece.
+
+        It returns when the piece is on disk, so the event then counts as handled. Pieces may come in any order, and more
+        than once. With the last piece, the file is verified, and the result has its :attr:`SavedFile.path`. The path comes
+        again after a kill, and once for each time that the file is sent again. The file's name comes from its author and
+        its digest, and never from its note.
+
+        The folder is made if need be, and only one process may save into it. Incomplete files lie in its subfolder
+        ``.dtt-partial``, until they have got no piece for ``log.keep``. A malformed piece, and a file that differs from its
+        digest, give None and a warning.
+
+        Raises:
+
+        - InvalidArgumentError: the topic has no log. A reader without one would lose pieces.
+        - StorageError: the folder cannot be written, as on a full disk. The call can be repeated.
+        - ClosedError: the topic is closed.
+        """
+        call = self._save_piece(event, folder)
+        return None if call is None else saved_file(await _wait.result(call))
 
     async def flush(self) -> None:
         """Waits until all that is in the topic's log survives a loss of power. Raises StorageError if the disk does not

@@ -25,13 +25,15 @@ from dtt._blocks import Join
 from dtt._checks import Bytes, Content, Duration, count, path_of, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
+from dtt._files import SavedFile, Upload, saved_file, uploads
 from dtt._joining import Arguments, JoinOptions
 from dtt._members import Member, id_of
+from dtt._message_id import MessageId
 from dtt._node import BaseNode, SyncReport
 from dtt._requests import MemberResponse
 from dtt._resuming import LoggedEvents
 from dtt._stats import DhtHealth, NodeStats
-from dtt._topic import BaseTopic, MessageId, _Node, checked_cursor, message_id, parts, read_limit, write_limits
+from dtt._topic import BaseTopic, _Node, checked_cursor, message_id, parts, read_limit, write_limits
 from dtt._values import Value
 
 if TYPE_CHECKING:
@@ -308,6 +310,19 @@ class Topic(BaseTopic):
     def commit(self, cursor: int | None) -> None:
         """Saves the position of the topic's ``log.reader``, and waits until it is on disk: see :meth:`dtt.Topic.commit`."""
         _wait.block(self._native.commit(checked_cursor(cursor)))
+
+    def unconfirmed(self, limit: int = 100) -> list[Upload]:
+        """This node's messages and files that no keeper has stored yet: see :meth:`dtt.Topic.unconfirmed`."""
+        return uploads(_wait.block(self._native.unconfirmed(count("limit", limit))))
+
+    def send_file(self, path: str | os.PathLike[str], note: Content = b"") -> None:
+        """Publishes a file, and waits until it is flushed to the log: see :meth:`dtt.Topic.send_file`."""
+        _wait.block(self._native.send_file(path_of("path", path), note))
+
+    def save_piece(self, event: Event, folder: str | os.PathLike[str]) -> SavedFile | None:
+        """Saves a received piece of a file in a folder: see :meth:`dtt.Topic.save_piece`."""
+        call = self._save_piece(event, folder)
+        return None if call is None else saved_file(_wait.block(call))
 
     def flush(self) -> None:
         """Waits until all that is in the topic's log survives a loss of power: see :meth:`dtt.Topic.flush`."""

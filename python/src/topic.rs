@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use dtt_core::{AccessList, EndpointAddr, KeptHistory, Member, MessageId, OpenInvitation, Protocol, Removal, parse};
+use dtt_core::{
+    AccessList, EndpointAddr, KeptHistory, Member, MessageId, OpenInvitation, Protocol, Removal, Upload, parse,
+};
 use dtt_embed::{access, closing, request_any_options};
 use pyo3::{
     IntoPyObjectExt,
@@ -184,6 +186,38 @@ impl Topic {
     #[pyo3(signature = (cursor))]
     fn commit(&self, cursor: Option<u64>) -> Result<Call, Fault> {
         Call::begin(self.0.get()?.commit(cursor), nothing)
+    }
+
+    /// The fields of each `dtt.Upload`.
+    fn unconfirmed(&self, limit: u64) -> Result<Call, Fault> {
+        let (topic, limit) = (self.0.get()?.clone(), usize::try_from(limit).unwrap_or(usize::MAX));
+        Call::begin(async move { topic.unconfirmed(limit).await }, |py, uploads| {
+            let fields = |it: Upload| {
+                let id = (NodeId(it.id.author), it.id.session, it.id.number);
+                (id, PyBytes::new(py, &it.note), it.size, it.published, it.stored)
+            };
+            uploads.into_iter().map(fields).collect::<Vec<_>>().into_py_any(py)
+        })
+    }
+
+    /// Publishes a file, and waits until it is flushed to the log.
+    fn send_file(&self, path: PathBuf, note: &Bound<'_, PyAny>) -> PyResult<Call> {
+        let (topic, note) = (self.0.get()?.clone(), buffer_or_text(note, "note")?);
+        Ok(Call::begin(async move { topic.send_file(path, note).await }, nothing)?)
+    }
+
+    /// The fields of `dtt.SavedFile`, or None if the content is no piece.
+    fn save_piece(
+        &self,
+        author: &Bound<'_, NodeId>,
+        is_signed: bool,
+        content: &[u8],
+        folder: PathBuf,
+    ) -> Result<Call, Fault> {
+        let (topic, author, content) = (self.0.get()?.clone(), author.get().0, Bytes::copy_from_slice(content));
+        Call::begin(async move { topic.save_piece_of(author, is_signed, content, folder).await }, |py, file| {
+            file.map(|it| (PyBytes::new(py, &it.note), it.size, it.saved, it.path)).into_py_any(py)
+        })
     }
 
     /// Waits until all that is in the topic's log survives a loss of power.

@@ -153,7 +153,7 @@ def language_problems(root: Path, table: Table) -> Iterator[str]:
 def suite_problems(root: Path, table: Table) -> Iterator[str]:
     """All drivers take the same commands, and Rust's uses the engine's names. So it stands for all of them."""
     driver = (root / "tests/conformance/drivers/driver.rs").read_text(encoding="utf-8")
-    files = ("scenarios.py", "losses.py", "endings.py")
+    files = ("scenarios.py", "losses.py", "files.py", "endings.py")
     scenarios = "".join((root / "tests/conformance" / name).read_text(encoding="utf-8") for name in files)
     for verbs in re.findall(r'^ +\[(?:verb @ \()?((?:"\w+"(?: \| )?)+)', driver, re.MULTILINE):
         for verb in verbs.split(" | "):

@@ -14,6 +14,7 @@ import traceback
 from pathlib import Path
 
 from endings import ENDINGS
+from files import FILES
 from losses import LOSSES
 from protocol import Driver
 from scenarios import SCENARIOS, Refused, Scenario, World
@@ -101,7 +102,7 @@ def main() -> int:
     parser.add_argument("--list", action="store_true", help="print their names")
     parser.add_argument("driver", nargs=argparse.REMAINDER, help="the driver's command")
     options = parser.parse_args()
-    scenarios = [scenario for scenario in SCENARIOS + LOSSES + ENDINGS if options.only in scenario.__name__]
+    scenarios = [scenario for scenario in SCENARIOS + LOSSES + FILES + ENDINGS if options.only in scenario.__name__]
     if options.list:
         print(*(scenario.__name__ for scenario in scenarios), sep="\n")
         return 0

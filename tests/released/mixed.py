@@ -74,6 +74,12 @@ async def member(options: dict[str, Any]) -> None:
                 case _ if options.get("presence") and type(event).__name__.startswith("Member"):
                     tell(presence=[type(event).__name__, event.member.nick])
 
+    async def save_file(topic: dtt.Topic, folder: str) -> str | None:
+        async for event in topic.events(after=None):
+            if (file := await topic.save_piece(event, folder)) and file.path:
+                return str(file.path)
+        return None
+
     async def watch(topic: dtt.Topic, keys: str) -> None:
         async for value in topic.watch(keys):
             tell(changed=[value.key, value.content is not None])
@@ -152,6 +158,10 @@ async def member(options: dict[str, Any]) -> None:
                 elif isinstance(said, dict) and "confirm" in said:
                     await topic.confirm(await topic.broadcast(said["confirm"].encode()), stores=1, timeout=PATIENCE)
                     tell(confirmed=len(topic.neighbors))
+                elif isinstance(said, dict) and "send_file" in said:
+                    await topic.send_file(said["send_file"])
+                elif isinstance(said, dict) and "save" in said:
+                    tell(saved=await save_file(topic, said["save"]))
                 elif isinstance(said, dict) and "values" in said:
                     tell(values=sorted(await topic.values(said["values"], timeout=PATIENCE)))
                 elif isinstance(said, dict) and "delete" in said:
@@ -701,6 +711,27 @@ def outbox(then: str, _: str) -> None:
         keeper.ends()
 
 
+def file_through_a_keeper(then: str, _: str) -> None:
+    """A released keeper carries a file to a reader that was away. The release also opens the sender's log."""
+    with tempfile.TemporaryDirectory() as folder:
+        video = Path(folder, "video")
+        video.write_bytes(os.urandom(600_000))
+        keeper = Member(then, first=True, log=f"{folder}/keeper")
+        sender = Member(TODAY, ticket=keeper.ready(), job=True, log=f"{folder}/outbox")
+        sender.says({"send_file": str(video)})
+        assert sender.answers({"sync": "unset"}, "synced") == [True, None], sender.told
+        sender.ends()
+
+        reader = Member(TODAY, ticket=keeper.ready(), log=f"{folder}/inbox")
+        assert Path(reader.answers({"save": f"{folder}/incoming"}, "saved")).read_bytes() == video.read_bytes()
+        reader.ends()
+        keeper.ends()
+
+        downgraded = Member(then, first=True, ticket=keeper.ready(), log=f"{folder}/outbox")
+        downgraded.wait("three pieces", lambda told: sum("heard" in one for one in told) == 3)
+        downgraded.ends()
+
+
 def refreshed_key(host: str, writer: str, _: str) -> None:
     """`sync` gives a leaf that reads no values another member's change to a key that the leaf has written."""
     with tempfile.TemporaryDirectory() as folder:
@@ -833,7 +864,7 @@ PAIRED: list[Callable[..., None]] = [
     many_payloads,
 ]
 #: These take only the release.
-SINGLE: list[Callable[..., None]] = [outbox, reader_position, marked_keeper, expiring_proofs]
+SINGLE: list[Callable[..., None]] = [outbox, file_through_a_keeper, reader_position, marked_keeper, expiring_proofs]
 LONG_TIER = [local_network, expiring_proofs]
 
 

@@ -23,7 +23,9 @@ export type {
   OpenInvitation,
   PeerPath,
   Removal,
+  SavedFile,
   SyncReport,
+  Upload,
   Value,
 } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';

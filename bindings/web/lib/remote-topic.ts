@@ -104,6 +104,7 @@ export class Topic extends Reference<Snapshot> implements Native {
   values: Native['values'] = this.#method('values');
   watch: Native['watch'] = (filter) => this.#queue('watch', filter);
   confirm: Native['confirm'] = this.#method('confirm');
+  unconfirmed: Native['unconfirmed'] = this.#method('unconfirmed');
   holders: Native['holders'] = this.#method('holders');
   members: Native['members'] = this.#method('members');
   request: Native['request'] = this.#method('request');
@@ -130,6 +131,8 @@ export class Topic extends Reference<Snapshot> implements Native {
   backup = noLog;
   deleteLog = noLog;
   cursorBefore = noLog;
+  sendFile = noLog;
+  savePiece = noLog;
 
   access(): declared.AccessList {
     const { access } = this.snapshot;

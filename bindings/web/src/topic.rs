@@ -77,17 +77,18 @@ impl Topic {
                 _ => topic.post(content).await.map(Some),
             }
         });
-        Ok(Call::of(async move {
-            Ok(sent.await?.map(
-                |it| object! { author: it.author.to_string(), session: it.session as f64, number: it.number as f64 },
-            ))
-        }))
+        Ok(Call::of(async move { Ok(sent.await?.map(values::sent)) }))
     }
 
     pub fn confirm(&self, message: &JsValue, stores: &JsValue, timeout: f64) -> Result<Call> {
         let (topic, id, limit) = (self.topic.clone(), message_id(message)?, time("timeout", timeout)?);
         let stores = usize::try_from(whole("stores", stores)?).unwrap_or(usize::MAX);
         Ok(Call::done(async move { topic.confirm(id, stores, limit).await }))
+    }
+
+    pub fn unconfirmed(&self, limit: &JsValue) -> Result<Call> {
+        let (topic, limit) = (self.topic.clone(), usize::try_from(whole("limit", limit)?).unwrap_or(usize::MAX));
+        Ok(Call::of(async move { Ok(array(topic.unconfirmed(limit).await?.into_iter().map(values::upload))) }))
     }
 
     pub fn holders(&self, message: &JsValue) -> Result<Call> {

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dtt_core::{
-    AccessList, DeliveryScope, EndpointAddr, EndpointId, Event, Member, Message, MessageId, TopicState, parse,
+    AccessList, DeliveryScope, EndpointAddr, EndpointId, Event, Member, Message, MessageId, TopicState, Upload, parse,
     statistics::{Statistics, Value},
 };
 use js_sys::{Array, Date, Object, Reflect, Uint8Array};
@@ -78,6 +78,20 @@ pub fn whole(argument: &'static str, number: &JsValue) -> Result<u64> {
 pub fn message_id(given: &JsValue) -> Result<MessageId> {
     let number = |name| whole(name, &field(given, name));
     Ok(MessageId::new(id("author", &field(given, "author"))?, number("session")?, number("number")?))
+}
+
+pub fn sent(id: MessageId) -> JsValue {
+    object! { author: id.author.to_string(), session: id.session as f64, number: id.number as f64 }
+}
+
+pub fn upload(it: Upload) -> JsValue {
+    object! {
+        id: sent(it.id),
+        note: content(&it.note),
+        size: it.size as f64,
+        published: it.published as f64,
+        stored: it.stored as f64,
+    }
 }
 
 pub fn address(given: &JsValue) -> Result<EndpointAddr> {

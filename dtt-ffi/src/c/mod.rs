@@ -31,6 +31,10 @@ mod ticket;
 mod persistence;
 mod values;
 
+// Files.
+mod files;
+mod uploads;
+
 // Presence and requests.
 mod members;
 
@@ -73,6 +77,7 @@ pub use event::*;
 pub use events::*;
 #[cfg(windows)]
 pub use events_handle::*;
+pub use files::*;
 pub use handle::dtt_destructor_t;
 pub use ids::*;
 pub use invitations::*;
@@ -92,5 +97,6 @@ pub use status::*;
 pub use testnet::*;
 pub use ticket::*;
 pub use topic::*;
+pub use uploads::*;
 pub use values::*;
 pub use version::*;

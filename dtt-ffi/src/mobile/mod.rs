@@ -20,6 +20,7 @@ mod config;
 mod error;
 mod event;
 mod events;
+mod files;
 mod groups;
 mod ids;
 /// cbindgen:ignore
@@ -53,6 +54,7 @@ pub use error::{
 };
 pub use event::{Event, Message, MessageId, MessageScope, TopicState};
 pub use events::RawEvents;
+pub use files::{SavedFile, Upload};
 pub use groups::*;
 pub use ids::*;
 pub use key::*;

@@ -14,7 +14,7 @@ declared = re.findall(r"^\w[\w ]*?[ \*]+(dtt_\w+)\([^;]*?\);", re.sub(r"//.*", "
 assert [name for _, _, name, _ in found] == declared, "a function has no comment"
 
 HANDLES = ["config", "join_options", "node", "topic", "events", "event", "members", "member", "request", "answer", "schedule", "testnet", "call", "value", "values", "watch", "error",
-           "requests", "request_handler", "names", "invitations", "invitation", "removal"]
+           "requests", "request_handler", "names", "invitations", "invitation", "removal", "uploads", "upload", "file"]
 # Arguments that may be NULL, as the header says of them.
 OPTIONAL = {
     "dtt_call_enter": {"call"},
@@ -96,6 +96,19 @@ ANSWERS = {
     "dtt_removal_kept": "{} == 0",
     "dtt_removal_is_pending": "!{}",
     "dtt_removal_unanswered": "{} == NULL",
+    "dtt_uploads_count": "{} == 0",
+    "dtt_uploads_get": "{} == NULL",
+    "dtt_upload_author": "{} == NULL",
+    "dtt_upload_session": "{} == 0",
+    "dtt_upload_number": "{} == 0",
+    "dtt_upload_note": "{} == NULL && size == 0",
+    "dtt_upload_size": "{} == 0",
+    "dtt_upload_published": "{} == 0",
+    "dtt_upload_stored": "{} == 0",
+    "dtt_file_note": "{} == NULL && size == 0",
+    "dtt_file_size": "{} == 0",
+    "dtt_file_saved": "{} == 0",
+    "dtt_file_path": "{} == NULL",
 }
 
 
@@ -214,6 +227,9 @@ static dtt_names_t *names;
 static dtt_invitations_t *invitations;
 static dtt_invitation_t *invitation;
 static dtt_removal_t *removal;
+static dtt_uploads_t *uploads;
+static dtt_upload_t *upload;
+static dtt_file_t *file;
 static dtt_request_handler_t *request_handler;
 static dtt_error_t *error;
 static char *ticket;

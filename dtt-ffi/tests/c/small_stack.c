@@ -31,6 +31,11 @@ static dtt_names_t *names;
 static dtt_invitations_t *invitations;
 static const dtt_invitation_t *open_one;
 static dtt_removal_t *removal;
+static dtt_uploads_t *uploads;
+static const dtt_upload_t *upload;
+static dtt_event_t *piece;
+static dtt_file_t *file;
+static char folder[] = "/tmp/dtt-small-stack-files-XXXXXX";
 static dtt_request_t *_Atomic asked;
 static char *ticket, *text, *owned, *invitation;
 static uint8_t id[DTT_ID_LEN], peer[DTT_ID_LEN], key[DTT_KEY_LEN], room[256];
@@ -319,6 +324,27 @@ static int destroyed_unacknowledged(void) {
     CALL(dtt_topic_commit, !dtt_topic_commit(by_name, 0, &error))                                                      \
     CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
     CALL(dtt_topic_backup, backed_up())                                                                                \
+    CALL(dtt_topic_send_file, sent_a_file())                                                                           \
+    CALL(dtt_topic_unconfirmed, !dtt_topic_unconfirmed(by_name, 100, &uploads, &error))                                \
+    CALL(dtt_uploads_count, (size = dtt_uploads_count(uploads)) > 0)                                                   \
+    CALL(dtt_uploads_get, (upload = dtt_uploads_get(uploads, size - 1)) != NULL)                                       \
+    CALL(dtt_upload_author, dtt_upload_author(upload) != NULL)                                                         \
+    CALL(dtt_upload_session, dtt_upload_session(upload) > 0)                                                           \
+    CALL(dtt_upload_number, dtt_upload_number(upload) > 0)                                                             \
+    CALL(dtt_upload_note, dtt_upload_note(upload, &size) != NULL && size == 4)                                         \
+    CALL(dtt_upload_size, dtt_upload_size(upload) == 5)                                                                \
+    CALL(dtt_upload_published, dtt_upload_published(upload) == 5)                                                      \
+    CALL(dtt_upload_stored, dtt_upload_stored(upload) == 0)                                                            \
+    CALL(dtt_uploads_free, (dtt_uploads_free(uploads), 1))                                                             \
+    CALL(a_piece, found_the_piece())                                                                                   \
+    CALL(dtt_topic_save_piece, mkdtemp(folder) && !dtt_topic_save_piece(by_name, piece, folder, &file, &error))        \
+    CALL(dtt_file_note, dtt_file_note(file, &size) != NULL && size == 4)                                               \
+    CALL(dtt_file_size, dtt_file_size(file) == 5)                                                                      \
+    CALL(dtt_file_saved, dtt_file_saved(file) == 5)                                                                    \
+    CALL(dtt_file_path, dtt_file_path(file) != NULL)                                                                   \
+    CALL(dtt_file_free, (dtt_file_free(file), 1))                                                                      \
+    CALL(dtt_topic_save_piece_of, saved_again())                                                                       \
+    CALL(no_files, removed_the_folder())                                                                               \
     CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
     CALL(dtt_topic_stored_after, !dtt_topic_stored_after(by_name, 0, &stored, &error))                                 \
     CALL(dtt_topic_stored_before, !dtt_topic_stored_before(by_name, DTT_LAST_PAGE, 1, &page, &error))                  \
@@ -378,6 +404,35 @@ static int backed_up(void) {
     static char path[] = "/tmp/dtt-small-stack-backup-XXXXXX";
     close(mkstemp(path));
     return dtt_topic_backup(by_name, path, &error) == DTT_OK && unlink(path) == 0;
+}
+
+static int sent_a_file(void) {
+    static char path[] = "/tmp/dtt-small-stack-file-XXXXXX";
+    const int descriptor = mkstemp(path);
+    if (write(descriptor, "video", 5) != 5 || close(descriptor) != 0) return 0;
+    return dtt_topic_send_file(by_name, path, bytes("note"), 4, DTT_FOREVER, &error) == DTT_OK && unlink(path) == 0;
+}
+
+static int found_the_piece(void) {
+    dtt_events_t *last = NULL;
+    if (dtt_topic_stored_before(by_name, DTT_LAST_PAGE, 1, &last, &error) != DTT_OK) return 0;
+    const dtt_status_t status = dtt_events_recv(last, DTT_FOREVER, &piece, &error);
+    dtt_events_free(last);
+    return status == DTT_OK;
+}
+
+static int saved_again(void) {
+    const uint8_t *content = dtt_event_data(piece, &size);
+    return !dtt_topic_save_piece_of(by_name, dtt_event_author(piece), DTT_ID_LEN, true, content, size, folder, &file, &error);
+}
+
+static int removed_the_folder(void) {
+    static char partial[sizeof folder + sizeof "/.dtt-partial"];
+    strcat(strcpy(partial, folder), "/.dtt-partial");
+    const int is_removed = unlink(dtt_file_path(file)) == 0 && rmdir(partial) == 0 && rmdir(folder) == 0;
+    dtt_file_free(file);
+    dtt_event_free(piece);
+    return is_removed;
 }
 
 static const dtt_config_t *topic_config(void) {

@@ -215,6 +215,15 @@ public final class Driver {
             }
             case "follow" -> follow(id, topic, text(words[1]));
             case "commit" -> topic.commit(Long.parseLong(words[1])).get();
+            case "unconfirmed" -> {
+                for (Upload it : topic.unconfirmed(Integer.parseInt(words[1])).get()) {
+                    MessageId first = it.getId();
+                    say(id, "item", first.getAuthor().getHex(), first.getSession(), first.getNumber(), HEX.formatHex(it.getNote()),
+                            it.getSize(), it.getPublished(), it.getStored());
+                }
+            }
+            case "send_file" -> topic.sendFile(words[1], HEX.parseHex(words[2])).get();
+            case "save" -> save(id, queues.get(name), topics.get(words[1]), words[2], Integer.parseInt(words[3]));
             case "backup" -> topic.backup(words[1]).get();
             case "remove" -> topic.remove(new NodeId(words[1])).get();
             case "access" -> {
@@ -404,6 +413,17 @@ public final class Driver {
 
     private static String text(String word) {
         return new String(HEX.parseHex(word), UTF_8).replace('\ufffd', '\ud800');
+    }
+
+    private static void save(String id, Events events, Topic topic, String folder, int count) throws Exception {
+        Event event;
+        for (int left = count; left > 0 && (event = events.take()) != null; ) {
+            if (!(event instanceof Event.Received received)) continue;
+            SavedFile file = topic.savePiece(received.getMessage(), folder).get();
+            if (file == null) say(id, "item none");
+            else say(id, "item piece", HEX.formatHex(file.getNote()), file.getSize(), file.getSaved(), file.getPath());
+            left--;
+        }
     }
 
     private static void tell(String id, Value value) {

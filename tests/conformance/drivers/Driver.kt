@@ -71,6 +71,17 @@ private fun tell(id: String, value: Value) = with(value) {
 
 private fun report(removal: Removal) = (listOf(removal.kept, removal.isPending) + removal.unanswered.map { it.hex }).joinToString(",")
 
+private suspend fun save(id: String, events: Events, topic: Topic, folder: String, count: Int) {
+    var left = count
+    while (left > 0) {
+        val event = events.next() ?: break
+        if (event !is Event.Received) continue
+        val file = topic.savePiece(event.message, folder)
+        if (file == null) say(id, "item none") else say(id, "item piece", hex.formatHex(file.note), file.size, file.saved, file.path)
+        left--
+    }
+}
+
 private class HandlerFailure : Exception("the handler fails on purpose")
 
 private suspend fun consume(id: String, topic: Topic, style: String, failing: ByteArray) {
@@ -194,6 +205,11 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         }
         "follow" -> topic().watch(text(words[1])).collect { tell(id, it) }
         "commit" -> topic().commit(words[1].toULong())
+        "unconfirmed" -> for (it in topic().unconfirmed(words[1].toInt())) {
+            say(id, "item", it.id.author.hex, it.id.session, it.id.number, hex.formatHex(it.note), it.size, it.published, it.stored)
+        }
+        "send_file" -> topic().sendFile(words[1], hex.parseHex(words[2]))
+        "save" -> save(id, queues.getValue(words[0]), topics.getValue(words[1]), words[2], words[3].toInt())
         "backup" -> topic().backup(words[1])
         "remove" -> topic().remove(NodeId(words[1]))
         "access" -> {

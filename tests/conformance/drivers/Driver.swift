@@ -92,6 +92,19 @@ func tell(_ id: String, _ value: Value) {
     say("\(id) item \(hex(Data(value.key.utf8))) \(value.content.map(hex) ?? "deleted") \(value.author.hex) \(sentAt) \(value.replayed)")
 }
 
+func save(_ id: String, _ events: Events, _ topic: Topic, folder: String, count: Int) async throws {
+    var left = count
+    while left > 0, let event = try await events.next() {
+        guard case .received(let message) = event else { continue }
+        if let file = try await topic.savePiece(message, folder: URL(fileURLWithPath: folder)) {
+            say("\(id) item piece \(hex(file.note)) \(file.size) \(file.saved) \(file.path ?? "")")
+        } else {
+            say("\(id) item none")
+        }
+        left -= 1
+    }
+}
+
 func report(_ removal: Removal) -> String {
     (["\(removal.kept)", "\(removal.isPending)"] + removal.unanswered.map(\.hex)).joined(separator: ",")
 }
@@ -252,6 +265,12 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         }
     case "follow": for try await value in try topic.watch(text(words[1])) { tell(id, value) }
     case "commit": try await topic.commit(UInt64(words[1]))
+    case "unconfirmed":
+        for it in try await topic.unconfirmed(limit: Int(words[1])!) {
+            say("\(id) item \(it.id.author.hex) \(it.id.session) \(it.id.number) \(hex(it.note)) \(it.size) \(it.published) \(it.stored)")
+        }
+    case "send_file": try await topic.sendFile(URL(fileURLWithPath: words[1]), note: bytes(words[2]))
+    case "save": try await save(id, queues[words[0]], topics[words[1]], folder: words[2], count: Int(words[3])!)
     case "backup": try await topic.backup(to: words[1])
     case "remove": try await topic.remove(NodeId(hex: words[1]))
     case "access":

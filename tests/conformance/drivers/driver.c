@@ -543,6 +543,54 @@ static dtt_status_t list_holders(command_t *command, dtt_topic_t *topic) {
     return DTT_OK;
 }
 
+static dtt_status_t list_unconfirmed(command_t *command, dtt_topic_t *topic) {
+    dtt_uploads_t *uploads = NULL;
+    TRY(dtt_topic_unconfirmed, topic, (size_t)number(command->words[1]), &uploads);
+    for (size_t at = 0; at < dtt_uploads_count(uploads); at++) {
+        const dtt_upload_t *it = dtt_uploads_get(uploads, at);
+        size_t length = 0;
+        const uint8_t *note = dtt_upload_note(it, &length);
+        begin_line();
+        printf("%s item ", command->id);
+        write_hex(stdout, dtt_upload_author(it), DTT_ID_LEN);
+        printf(" %" PRIu64 " %" PRIu64 " ", dtt_upload_session(it), dtt_upload_number(it));
+        write_hex(stdout, note, length);
+        printf(" %" PRIu64 " %" PRIu64 " %" PRIu64, dtt_upload_size(it), dtt_upload_published(it), dtt_upload_stored(it));
+        end_line();
+    }
+    dtt_uploads_free(uploads);
+    return DTT_OK;
+}
+
+static void tell_file(const command_t *command, const dtt_file_t *file) {
+    size_t length = 0;
+    const uint8_t *note = dtt_file_note(file, &length);
+    const char *path = dtt_file_path(file);
+    begin_line();
+    printf("%s item piece ", command->id);
+    write_hex(stdout, note, length);
+    printf(" %" PRIu64 " %" PRIu64 " %s", dtt_file_size(file), dtt_file_saved(file), path ? path : "");
+    end_line();
+}
+
+static dtt_status_t save_pieces(command_t *command, dtt_events_t *queue, dtt_topic_t *topic) {
+    for (uint64_t left = number(command->words[3]); left > 0;) {
+        dtt_event_t *event = NULL;
+        dtt_file_t *file = NULL;
+        TRY(dtt_events_recv, queue, DTT_FOREVER, &event);
+        const bool is_message = dtt_event_kind(event) == DTT_EVENT_RECEIVED;
+        const dtt_status_t status = dtt_topic_save_piece(topic, event, command->words[2], &file, &command->error);
+        dtt_event_free(event);
+        if (status != DTT_OK) return status;
+
+        if (file) tell_file(command, file);
+        else if (is_message) say("%s item none", command->id);
+        dtt_file_free(file);
+        left -= is_message;
+    }
+    return DTT_OK;
+}
+
 static dtt_status_t describe_topic(command_t *command, dtt_topic_t *topic) {
     enum { MOST = 32 };
     uint8_t id[DTT_ID_LEN], neighbors[MOST][DTT_ID_LEN];
@@ -705,6 +753,11 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
         return execute_on_values(command, topic);
     } else if (is(command, "commit")) {
         TRY(dtt_topic_commit, topic, number(words[1]));
+    } else if (is(command, "unconfirmed")) {
+        return list_unconfirmed(command, topic);
+    } else if (is(command, "send_file")) {
+        const bytes_t note = decode(words[2]);
+        TRY(dtt_topic_send_file, topic, words[1], note.data, note.length, DTT_FOREVER);
     } else if (is(command, "backup")) {
         TRY(dtt_topic_backup, topic, words[1]);
     } else if (is(command, "remove")) {
@@ -796,6 +849,8 @@ static dtt_status_t execute(command_t *command, char **text) {
         else if (*words[2]) TRY(dtt_topic_subscribe_after, topic, number(words[2]), &queue);
         else TRY(dtt_topic_subscribe, topic, &queue);
         put(QUEUE, words[0], queue);
+    } else if (is(command, "save")) {
+        status = save_pieces(command, get(QUEUE, words[0]), get(TOPIC, words[1]));
     } else if (is(command, "read")) {
         status = read_events(command, get(QUEUE, words[0]), number(words[1]));
     } else if (is(command, "answer") || is(command, "refuse") || is(command, "fail") || is(command, "busy")) {

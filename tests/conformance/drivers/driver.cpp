@@ -374,6 +374,14 @@ private:
             while (const auto value = watch.next()) tell(id, *value);
         } else if (verb == "commit") {
             topics_[name].commit(std::stoull(words[1]));
+        } else if (verb == "unconfirmed") {
+            for (const dtt::upload &it : topics_[name].unconfirmed(std::stoul(words[1]))) {
+                say(id, "item", hex(it.id.author), it.id.session, it.id.number, hex(it.note), it.size, it.published, it.stored);
+            }
+        } else if (verb == "send_file") {
+            topics_[name].send_file(words[1], bytes(words[2]));
+        } else if (verb == "save") {
+            save(id, queues_[name], topics_[words[1]], words[2], std::stoi(words[3]));
         } else if (verb == "backup") {
             topics_[name].backup(words[1]);
         } else if (verb == "remove") {
@@ -423,6 +431,18 @@ private:
     }
 
     // A wait for events is ended by its timeout.
+    static void save(const std::string &id, dtt::events &queue, const dtt::topic &topic, const std::string &folder, int left) {
+        while (left > 0) {
+            const dtt::event event = *queue.recv();
+            if (const auto file = topic.save_piece(event, folder)) {
+                say(id, "item piece", hex(file->note), file->size, file->saved, file->path.value_or(""));
+            } else if (event.is_message()) {
+                say(id, "item none");
+            }
+            if (event.is_message()) left--;
+        }
+    }
+
     static void read(const std::string &id, dtt::events &queue, int left, wakeup &woken) {
         try {
             for (; left > 0; woken.check()) {

@@ -322,6 +322,8 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 				}
 			}
 		}
+	case "save":
+		return "", save(ctx, id, get[queue](words[0]), get[*dtt.Topic](words[1]), words[2], number(words[3]))
 	case "answer":
 		get[chan verdict](words[0]) <- verdict{content: bytes(words[1])}
 	case "busy":
@@ -419,6 +421,14 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return "", onValues(ctx, id, verb, topic, string(bytes(words[0])), words[1:])
 	case "commit":
 		return "", topic.Commit(ctx, number(words[0]))
+	case "unconfirmed":
+		uploads, err := topic.Unconfirmed(ctx, uint(number(words[0])))
+		for _, it := range uploads {
+			out.Println(id, "item", it.ID.Author, it.ID.Session, it.ID.Number, hex.EncodeToString(it.Note), it.Size, it.Published, it.Stored)
+		}
+		return "", err
+	case "send_file":
+		return "", topic.SendFile(ctx, words[0], bytes(words[1]))
 	case "backup":
 		return "", topic.Backup(ctx, words[0])
 	case "remove":
@@ -502,6 +512,31 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return response.Member.String() + "," + hex.EncodeToString(response.Content), err
 	}
 	return "", fmt.Errorf("unknown command %s", verb)
+}
+
+func save(ctx context.Context, id string, events queue, topic *dtt.Topic, folder string, left uint64) error {
+	for event, err := range events(ctx) {
+		if err != nil {
+			return err
+		}
+		message, is := event.(dtt.Received)
+		if !is {
+			continue
+		}
+		file, err := topic.SavePiece(ctx, message, folder)
+		if err != nil {
+			return err
+		}
+		if file == nil {
+			out.Println(id, "item none")
+		} else {
+			out.Println(id, "item piece", hex.EncodeToString(file.Note), file.Size, file.Saved, file.Path)
+		}
+		if left--; left == 0 {
+			break
+		}
+	}
+	return nil
 }
 
 var errHandler = errors.New("the scenario has asked for that")

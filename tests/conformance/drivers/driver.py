@@ -94,6 +94,18 @@ def report(removal: dtt.Removal) -> str:
     return listed(removal.kept, removal.is_pending, *removal.unanswered)
 
 
+async def save(id: str, events: dtt.Events, topic: dtt.Topic, folder: str, left: int) -> None:
+    async for event in events:
+        file = await topic.save_piece(event, folder)
+        if file is not None:
+            say(id, "item piece", file.note.hex(), file.size, file.saved, file.path or "")
+        elif isinstance(event, dtt.Received):
+            say(id, "item none")
+        left -= isinstance(event, dtt.Received)
+        if left == 0:
+            break
+
+
 class HandlerFailed(Exception):
     pass
 
@@ -275,6 +287,13 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
                 tell_value(id, value)
         case ["commit", topic, cursor]:
             await topics[topic].commit(int(cursor))
+        case ["unconfirmed", topic, most]:
+            for row in await topics[topic].unconfirmed(int(most)):
+                say(id, "item", *row.id, row.note.hex(), row.size, row.published, row.stored)
+        case ["send_file", topic, original, note]:
+            await topics[topic].send_file(original, bytes.fromhex(note))
+        case ["save", queue, topic, folder, count]:
+            await save(id, queues[queue], topics[topic], folder, int(count))
         case ["backup", topic, copy]:
             await topics[topic].backup(copy)
         case ["remove", topic, key]:

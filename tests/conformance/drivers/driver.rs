@@ -138,6 +138,22 @@ async fn read(id: &str, events: &mut Events, mut left: u64) {
     }
 }
 
+async fn save(id: &str, events: &mut Events, topic: &Topic, folder: &str, mut left: u64) -> Result<()> {
+    while left > 0
+        && let Some(event) = events.next().await
+    {
+        let Event::Received(message) = event else { continue };
+        left -= 1;
+        let Some(file) = topic.save_piece(&message, folder).await? else {
+            println!("{id} item none");
+            continue;
+        };
+        let path = file.path.unwrap_or_default();
+        println!("{id} item piece {} {} {} {}", HEXLOWER.encode(&file.note), file.size, file.saved, path.display());
+    }
+    Ok(())
+}
+
 /// A handler fails by leaving the loop, as `?` does.
 async fn consume(id: &str, topic: &Topic, failing: &[u8]) -> Result<()> {
     let mut events = topic.subscribe();
@@ -368,6 +384,17 @@ impl Driver {
                 }
             }
             ["commit", name, cursor] => topic(name).commit(cursor.parse::<u64>()?).await?,
+            ["unconfirmed", name, limit] => {
+                for it in topic(name).unconfirmed(limit.parse()?).await? {
+                    let first = format!("{} {} {}", it.id.author, it.id.session, it.id.number);
+                    let note = HEXLOWER.encode(&it.note);
+                    println!("{id} item {first} {note} {} {} {}", it.size, it.published, it.stored);
+                }
+            }
+            ["send_file", name, path, note] => topic(name).send_file(path, bytes(note)?).await?,
+            ["save", queue, name, folder, count] => {
+                save(id, &mut *self.queues.get(queue).lock().await, &topic(name), folder, count.parse()?).await?
+            }
             ["backup", name, path] => topic(name).backup(path).await?,
             ["remove", name, key] => topic(name).remove(key.parse()?).await?,
             ["access", name, after] => {

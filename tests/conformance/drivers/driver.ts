@@ -105,6 +105,16 @@ async function consume(id: string, topic: Topic, failing: Buffer): Promise<void>
   }
 }
 
+async function save(id: string, events: Events, topic: Topic, folder: string, count: number): Promise<void> {
+  let left = count;
+  for await (const event of events) {
+    const file = await topic.savePiece(event, folder);
+    if (file) say(id, 'item piece', hex(file.note), file.size, file.saved, file.path);
+    else if (event.type === 'received') say(id, 'item none');
+    if (event.type === 'received' && --left === 0) break;
+  }
+}
+
 async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
   const [name, first, second, third] = words;
   const topic = topics[name];
@@ -246,6 +256,15 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return;
     case 'commit':
       return topic.commit(first);
+    case 'unconfirmed':
+      for (const it of await topic.unconfirmed(Number(first))) {
+        say(id, 'item', it.id.author, it.id.session, it.id.number, hex(it.note), it.size, it.published, it.stored);
+      }
+      return;
+    case 'send_file':
+      return topic.sendFile(first, bytes(second));
+    case 'save':
+      return save(id, queues[name], topics[first], second, Number(third));
     case 'backup':
       return topic.backup(first);
     case 'remove':

@@ -751,6 +751,26 @@ uint64_t uniffi_dtt_fn_method_rawtopic_remove(uint64_t ptr, RustBuffer key, Rust
 uint64_t uniffi_dtt_fn_method_rawtopic_remove_with(uint64_t ptr, RustBuffer key, RustBuffer history, uint64_t limit, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SAVE_PIECE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SAVE_PIECE
+uint64_t uniffi_dtt_fn_method_rawtopic_save_piece(uint64_t ptr, RustBuffer message, RustBuffer folder, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SEND_DESCRIPTOR
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SEND_DESCRIPTOR
+uint64_t uniffi_dtt_fn_method_rawtopic_send_descriptor(uint64_t ptr, int32_t descriptor, RustBuffer note, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SEND_FILE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SEND_FILE
+uint64_t uniffi_dtt_fn_method_rawtopic_send_file(uint64_t ptr, RustBuffer path, RustBuffer note, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_UNCONFIRMED
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_UNCONFIRMED
+uint64_t uniffi_dtt_fn_method_rawtopic_unconfirmed(uint64_t ptr, int64_t limit, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BACKUP
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BACKUP
 uint64_t uniffi_dtt_fn_method_rawtopic_backup(uint64_t ptr, RustBuffer path, RustBuffer cancel
@@ -999,6 +1019,36 @@ int8_t uniffi_dtt_fn_method_messageid_uniffi_trait_eq_ne(RustBuffer ptr, RustBuf
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MESSAGEID_UNIFFI_TRAIT_HASH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MESSAGEID_UNIFFI_TRAIT_HASH
 uint64_t uniffi_dtt_fn_method_messageid_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_SAVEDFILE_UNIFFI_TRAIT_EQ_EQ
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_SAVEDFILE_UNIFFI_TRAIT_EQ_EQ
+int8_t uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_eq(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_SAVEDFILE_UNIFFI_TRAIT_EQ_NE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_SAVEDFILE_UNIFFI_TRAIT_EQ_NE
+int8_t uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_ne(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_SAVEDFILE_UNIFFI_TRAIT_HASH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_SAVEDFILE_UNIFFI_TRAIT_HASH
+uint64_t uniffi_dtt_fn_method_savedfile_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_UPLOAD_UNIFFI_TRAIT_EQ_EQ
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_UPLOAD_UNIFFI_TRAIT_EQ_EQ
+int8_t uniffi_dtt_fn_method_upload_uniffi_trait_eq_eq(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_UPLOAD_UNIFFI_TRAIT_EQ_NE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_UPLOAD_UNIFFI_TRAIT_EQ_NE
+int8_t uniffi_dtt_fn_method_upload_uniffi_trait_eq_ne(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_UPLOAD_UNIFFI_TRAIT_HASH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_UPLOAD_UNIFFI_TRAIT_HASH
+uint64_t uniffi_dtt_fn_method_upload_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_NODEADDRESS_UNIFFI_TRAIT_DISPLAY
@@ -1935,6 +1985,30 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_remove(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_WITH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_WITH
 uint16_t uniffi_dtt_checksum_method_rawtopic_remove_with(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_SAVE_PIECE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_SAVE_PIECE
+uint16_t uniffi_dtt_checksum_method_rawtopic_save_piece(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_SEND_DESCRIPTOR
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_SEND_DESCRIPTOR
+uint16_t uniffi_dtt_checksum_method_rawtopic_send_descriptor(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_SEND_FILE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_SEND_FILE
+uint16_t uniffi_dtt_checksum_method_rawtopic_send_file(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_UNCONFIRMED
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_UNCONFIRMED
+uint16_t uniffi_dtt_checksum_method_rawtopic_unconfirmed(void
 
 );
 #endif

@@ -42,6 +42,16 @@ extension Topic {
     public func backup(to path: URL) async throws {
         try await backup(to: filePath(path, argument: "path"))
     }
+
+    /// Publishes the file at a file URL. It fails as with a path, and with `invalidArgument` for any other URL.
+    public func sendFile(_ path: URL, note: Data = Data()) async throws {
+        try await sendFile(filePath(path, argument: "path"), note: note)
+    }
+
+    /// Saves a piece in the folder at a file URL. It fails as with a path, and with `invalidArgument` for any other URL.
+    public func savePiece(_ message: Message, folder: URL) async throws -> SavedFile? {
+        try await savePiece(message, folder: filePath(folder, argument: "folder"))
+    }
 }
 
 private func filePath(_ url: URL, argument: String) throws -> String {

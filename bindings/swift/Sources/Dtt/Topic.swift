@@ -127,6 +127,47 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.commit(cursor: cursor, cancel: $0) }
     }
 
+    /// Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those
+    /// messages to `savePiece`.
+    ///
+    /// It returns once the whole file is flushed to this node's log, which works offline. While members are connected, it
+    /// goes at their pace. `unconfirmed` shows the progress. Afterward, the node's `sync` waits until a keeper has the file.
+    ///
+    /// After a kill or a cancellation, call it again with the same file and note. If the node has kept its id, the call
+    /// continues behind the last piece in the log.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the topic has no log, the file cannot be opened or changes while it is read, or the note is
+    ///     too long.
+    ///   - `system`: `log.size` is too small for the file, on this node or on every connected keeper, or the disk has failed.
+    ///   - `refused`: the topic is managed, and this node may not write.
+    ///   - `closed`: the topic is closed.
+    public func sendFile(_ path: String, note: Data = Data()) async throws {
+        try await native { [raw] in try await raw.sendFile(path: path, note: note, cancel: $0) }
+    }
+
+    /// This node's messages and files that no keeper has stored yet: at most `limit`, the oldest first.
+    ///
+    /// It asks no other member, so it works offline. With a log, it includes earlier runs. A row also leaves the list when
+    /// this node's own log trims it, so an empty list is no proof of delivery. For that, call the node's `sync`.
+    public func unconfirmed(limit: Int = 100) async throws -> [Upload] {
+        try await native { [raw] in try await raw.unconfirmed(limit: Int64(limit), cancel: $0) }
+    }
+
+    /// Saves a received piece of a file in a folder, and tells how far that file has come. The result is nil if the message
+    /// is no piece.
+    ///
+    /// It returns when the piece is on disk. Pieces may come in any order, and more than once. With the last piece, the file
+    /// is verified, and the result has its `path`. The folder is made if need be, and only one process may save into it.
+    ///
+    /// - Throws: ``DttError``:
+    ///   - `invalidArgument`: the topic has no log.
+    ///   - `system`: the folder cannot be written, as on a full disk. The call can be repeated.
+    ///   - `closed`: the topic is closed.
+    public func savePiece(_ message: Message, folder: String) async throws -> SavedFile? {
+        try await native { [raw] in try await raw.savePiece(message: message, folder: folder, cancel: $0) }
+    }
+
     /// Waits until all that is in the topic's log survives a loss of power.
     ///
     /// - Throws: ``DttError`` of the kinds `system` if the disk does not take it, `closed`, and `invalidArgument` if the topic has no log.

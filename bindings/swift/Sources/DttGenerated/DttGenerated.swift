@@ -503,6 +503,22 @@ fileprivate struct FfiConverterUInt32: FfiConverterPrimitive {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterInt32: FfiConverterPrimitive {
+    typealias FfiType = Int32
+    typealias SwiftType = Int32
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Int32 {
+        return try lift(readInt(&buf))
+    }
+
+    public static func write(_ value: Int32, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterUInt64: FfiConverterPrimitive {
     typealias FfiType = UInt64
     typealias SwiftType = UInt64
@@ -3206,6 +3222,26 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func removeWith(key: NodeId, history: KeptHistory, limit: Millis, cancel: RawCancel?) async throws  -> Removal
 
     /**
+     * Saves a piece of a file in a folder. There is no result if the message is no piece.
+     */
+    func savePiece(message: Message, folder: String, cancel: RawCancel?) async throws  -> SavedFile?
+
+    /**
+     * The same for the descriptor of a regular file. The descriptor stays the caller's, and its position does not move.
+     */
+    func sendDescriptor(descriptor: Int32, note: Data, cancel: RawCancel?) async throws
+
+    /**
+     * Publishes a file, and waits until it is flushed to the log.
+     */
+    func sendFile(path: String, note: Data, cancel: RawCancel?) async throws
+
+    /**
+     * This node's messages and files that no keeper has stored yet, the oldest first.
+     */
+    func unconfirmed(limit: Int64, cancel: RawCancel?) async throws  -> [Upload]
+
+    /**
      * Writes a consistent copy of the log's file.
      */
     func backup(path: String, cancel: RawCancel?) async throws
@@ -3642,6 +3678,82 @@ open func removeWith(key: NodeId, history: KeptHistory, limit: Millis, cancel: R
             completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
             freeFunc: ffi_dtt_rust_future_free_rust_buffer,
             liftFunc: FfiConverterTypeRemoval_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Saves a piece of a file in a folder. There is no result if the message is no piece.
+     */
+open func savePiece(message: Message, folder: String, cancel: RawCancel?)async throws  -> SavedFile?  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_save_piece(
+                        self.uniffiCloneHandle(),FfiConverterTypeMessage_lower(message),FfiConverterString.lower(folder),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterOptionTypeSavedFile.lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * The same for the descriptor of a regular file. The descriptor stays the caller's, and its position does not move.
+     */
+open func sendDescriptor(descriptor: Int32, note: Data, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_send_descriptor(
+                        self.uniffiCloneHandle(),FfiConverterInt32.lower(descriptor),FfiConverterData.lower(note),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Publishes a file, and waits until it is flushed to the log.
+     */
+open func sendFile(path: String, note: Data, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_send_file(
+                        self.uniffiCloneHandle(),FfiConverterString.lower(path),FfiConverterData.lower(note),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * This node's messages and files that no keeper has stored yet, the oldest first.
+     */
+open func unconfirmed(limit: Int64, cancel: RawCancel?)async throws  -> [Upload]  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_unconfirmed(
+                        self.uniffiCloneHandle(),FfiConverterInt64.lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterSequenceTypeUpload.lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -7481,6 +7593,119 @@ public func FfiConverterTypeRemoval_lower(_ value: Removal) -> RustBuffer {
 
 
 /**
+ * How far a received file has come.
+ */
+public struct SavedFile: Equatable, Hashable {
+    /**
+     * What the sender has said of the file. Any member can say anything, so never use it as a path unchecked.
+     */
+    public var note: Data
+    /**
+     * The file's size in bytes.
+     */
+    public var size: Int64
+    /**
+     * How many of those bytes are in the folder.
+     */
+    public var saved: Int64
+    /**
+     * Where the file is. It is set by the piece that makes the file whole, once the file is verified.
+     */
+    public var path: String?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * What the sender has said of the file. Any member can say anything, so never use it as a path unchecked.
+         */note: Data,
+        /**
+         * The file's size in bytes.
+         */size: Int64,
+        /**
+         * How many of those bytes are in the folder.
+         */saved: Int64,
+        /**
+         * Where the file is. It is set by the piece that makes the file whole, once the file is verified.
+         */path: String?) {
+        self.note = note
+        self.size = size
+        self.saved = saved
+        self.path = path
+    }
+
+
+
+
+// The local Rust `Eq` implementation - only `eq` is used.
+public static func == (self: SavedFile, other: SavedFile) -> Bool {
+    return try!  FfiConverterBool.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_eq(
+            FfiConverterTypeSavedFile_lower(self),
+        FfiConverterTypeSavedFile_lower(other),uniffiCallStatus
+    )
+}
+    )
+}
+// The local Rust `Hash` implementation
+public func hash(into hasher: inout Hasher) {
+    let val = try!  FfiConverterUInt64.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_savedfile_uniffi_trait_hash(
+            FfiConverterTypeSavedFile_lower(self),uniffiCallStatus
+    )
+}
+    )
+    hasher.combine(val)
+}
+}
+
+#if compiler(>=6)
+extension SavedFile: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSavedFile: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SavedFile {
+        return
+            try SavedFile(
+                note: FfiConverterData.read(from: &buf),
+                size: FfiConverterInt64.read(from: &buf),
+                saved: FfiConverterInt64.read(from: &buf),
+                path: FfiConverterOptionString.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: SavedFile, into buf: inout [UInt8]) {
+        FfiConverterData.write(value.note, into: &buf)
+        FfiConverterInt64.write(value.size, into: &buf)
+        FfiConverterInt64.write(value.saved, into: &buf)
+        FfiConverterOptionString.write(value.path, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSavedFile_lift(_ buf: RustBuffer) throws -> SavedFile {
+    return try FfiConverterTypeSavedFile.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSavedFile_lower(_ value: SavedFile) -> RustBuffer {
+    return FfiConverterTypeSavedFile.lower(value)
+}
+
+
+/**
  * The result of `Node.syncReport`.
  */
 public struct SyncReport: Equatable, Hashable {
@@ -8552,6 +8777,129 @@ public func FfiConverterTypeTopicStats_lift(_ buf: RustBuffer) throws -> TopicSt
 #endif
 public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer {
     return FfiConverterTypeTopicStats.lower(value)
+}
+
+
+/**
+ * A message or a file of this node that no keeper has stored yet.
+ */
+public struct Upload: Equatable, Hashable {
+    /**
+     * The id of the message, or of the file's first piece.
+     */
+    public var id: MessageId
+    /**
+     * The file's note, or the message's first 256 bytes.
+     */
+    public var note: Data
+    /**
+     * The size of the file or message, in bytes.
+     */
+    public var size: Int64
+    /**
+     * How many of those bytes this node has published. It is less than the size only for a file that is unfinished.
+     */
+    public var published: Int64
+    /**
+     * How many of those bytes a keeper has acknowledged. It is 0 for a message, which is acknowledged as a whole.
+     */
+    public var stored: Int64
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The id of the message, or of the file's first piece.
+         */id: MessageId,
+        /**
+         * The file's note, or the message's first 256 bytes.
+         */note: Data,
+        /**
+         * The size of the file or message, in bytes.
+         */size: Int64,
+        /**
+         * How many of those bytes this node has published. It is less than the size only for a file that is unfinished.
+         */published: Int64,
+        /**
+         * How many of those bytes a keeper has acknowledged. It is 0 for a message, which is acknowledged as a whole.
+         */stored: Int64) {
+        self.id = id
+        self.note = note
+        self.size = size
+        self.published = published
+        self.stored = stored
+    }
+
+
+
+
+// The local Rust `Eq` implementation - only `eq` is used.
+public static func == (self: Upload, other: Upload) -> Bool {
+    return try!  FfiConverterBool.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_upload_uniffi_trait_eq_eq(
+            FfiConverterTypeUpload_lower(self),
+        FfiConverterTypeUpload_lower(other),uniffiCallStatus
+    )
+}
+    )
+}
+// The local Rust `Hash` implementation
+public func hash(into hasher: inout Hasher) {
+    let val = try!  FfiConverterUInt64.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_upload_uniffi_trait_hash(
+            FfiConverterTypeUpload_lower(self),uniffiCallStatus
+    )
+}
+    )
+    hasher.combine(val)
+}
+}
+
+#if compiler(>=6)
+extension Upload: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeUpload: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Upload {
+        return
+            try Upload(
+                id: FfiConverterTypeMessageId.read(from: &buf),
+                note: FfiConverterData.read(from: &buf),
+                size: FfiConverterInt64.read(from: &buf),
+                published: FfiConverterInt64.read(from: &buf),
+                stored: FfiConverterInt64.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Upload, into buf: inout [UInt8]) {
+        FfiConverterTypeMessageId.write(value.id, into: &buf)
+        FfiConverterData.write(value.note, into: &buf)
+        FfiConverterInt64.write(value.size, into: &buf)
+        FfiConverterInt64.write(value.published, into: &buf)
+        FfiConverterInt64.write(value.stored, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUpload_lift(_ buf: RustBuffer) throws -> Upload {
+    return try FfiConverterTypeUpload.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeUpload_lower(_ value: Upload) -> RustBuffer {
+    return FfiConverterTypeUpload.lower(value)
 }
 
 
@@ -11002,6 +11350,30 @@ fileprivate struct FfiConverterOptionTypePublisherConfig: FfiConverterRustBuffer
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeSavedFile: FfiConverterRustBuffer {
+    typealias SwiftType = SavedFile?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeSavedFile.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeSavedFile.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeTimeoutConfig: FfiConverterRustBuffer {
     typealias SwiftType = TimeoutConfig?
 
@@ -11504,6 +11876,31 @@ fileprivate struct FfiConverterSequenceTypeOpenInvitation: FfiConverterRustBuffe
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeOpenInvitation.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeUpload: FfiConverterRustBuffer {
+    typealias SwiftType = [Upload]
+
+    public static func write(_ value: [Upload], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeUpload.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [Upload] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [Upload]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeUpload.read(from: &buf))
         }
         return seq
     }
@@ -12343,6 +12740,18 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_remove_with() != 43460) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_save_piece() != 48980) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_send_descriptor() != 41698) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_send_file() != 7995) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_unconfirmed() != 36572) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_backup() != 63191) {

@@ -922,6 +922,14 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_remove_with(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_save_piece(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_send_descriptor(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_send_file(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_unconfirmed(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_backup(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_begin_close(
@@ -1215,6 +1223,14 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_remove_with(`ptr`: Long,`key`: RustBuffer.ByValue,`history`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_save_piece(`ptr`: Long,`message`: RustBuffer.ByValue,`folder`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_send_descriptor(`ptr`: Long,`descriptor`: Int,`note`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_send_file(`ptr`: Long,`path`: RustBuffer.ByValue,`note`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_unconfirmed(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
     external fun uniffi_dtt_fn_method_rawtopic_backup(`ptr`: Long,`path`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_begin_close(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -1314,6 +1330,18 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_messageid_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Byte
     external fun uniffi_dtt_fn_method_messageid_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
+    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
+    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
+    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
+    external fun uniffi_dtt_fn_method_upload_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
+    external fun uniffi_dtt_fn_method_upload_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
+    external fun uniffi_dtt_fn_method_upload_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Long
     external fun uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
@@ -1752,6 +1780,18 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_remove_with() and 0xFFFF) != 43460) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_save_piece() and 0xFFFF) != 48980) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_send_descriptor() and 0xFFFF) != 41698) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_send_file() and 0xFFFF) != 7995) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_unconfirmed() and 0xFFFF) != 36572) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_backup() and 0xFFFF) != 63191) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -2162,6 +2202,29 @@ public object FfiConverterUInt: FfiConverter<UInt, Int> {
 
     override fun write(value: UInt, buf: ByteBuffer) {
         buf.putInt(value.toInt())
+    }
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterInt: FfiConverter<Int, Int> {
+    override fun lift(value: Int): Int {
+        return value
+    }
+
+    override fun read(buf: ByteBuffer): Int {
+        return buf.getInt()
+    }
+
+    override fun lower(value: Int): Int {
+        return value
+    }
+
+    override fun allocationSize(value: Int) = 4UL
+
+    override fun write(value: Int, buf: ByteBuffer) {
+        buf.putInt(value)
     }
 }
 
@@ -6780,6 +6843,26 @@ public interface RawTopicInterface {
     suspend fun `removeWith`(`key`: NodeId, `history`: KeptHistory, `limit`: Millis, `cancel`: RawCancel?): Removal
 
     /**
+     * Saves a piece of a file in a folder. There is no result if the message is no piece.
+     */
+    suspend fun `savePiece`(`message`: Message, `folder`: kotlin.String, `cancel`: RawCancel?): SavedFile?
+
+    /**
+     * The same for the descriptor of a regular file. The descriptor stays the caller's, and its position does not move.
+     */
+    suspend fun `sendDescriptor`(`descriptor`: kotlin.Int, `note`: kotlin.ByteArray, `cancel`: RawCancel?)
+
+    /**
+     * Publishes a file, and waits until it is flushed to the log.
+     */
+    suspend fun `sendFile`(`path`: kotlin.String, `note`: kotlin.ByteArray, `cancel`: RawCancel?)
+
+    /**
+     * This node's messages and files that no keeper has stored yet, the oldest first.
+     */
+    suspend fun `unconfirmed`(`limit`: kotlin.Long, `cancel`: RawCancel?): List<Upload>
+
+    /**
      * Writes a consistent copy of the log's file.
      */
     suspend fun `backup`(`path`: kotlin.String, `cancel`: RawCancel?)
@@ -7343,6 +7426,115 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
         { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
         { FfiConverterTypeRemoval.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Saves a piece of a file in a folder. There is no result if the message is no piece.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `savePiece`(`message`: Message, `folder`: kotlin.String, `cancel`: RawCancel?) : SavedFile? {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_save_piece(
+                uniffiHandle,
+
+        FfiConverterTypeMessage.lower(`message`),
+        FfiConverterString.lower(`folder`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterOptionalTypeSavedFile.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * The same for the descriptor of a regular file. The descriptor stays the caller's, and its position does not move.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `sendDescriptor`(`descriptor`: kotlin.Int, `note`: kotlin.ByteArray, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_send_descriptor(
+                uniffiHandle,
+
+        FfiConverterInt.lower(`descriptor`),
+        FfiConverterByteArray.lower(`note`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Publishes a file, and waits until it is flushed to the log.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `sendFile`(`path`: kotlin.String, `note`: kotlin.ByteArray, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_send_file(
+                uniffiHandle,
+
+        FfiConverterString.lower(`path`),
+        FfiConverterByteArray.lower(`note`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * This node's messages and files that no keeper has stored yet, the oldest first.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `unconfirmed`(`limit`: kotlin.Long, `cancel`: RawCancel?) : List<Upload> {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_unconfirmed(
+                uniffiHandle,
+
+        FfiConverterLong.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterSequenceTypeUpload.lift(it) },
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -11175,6 +11367,75 @@ public object FfiConverterTypeRemoval: FfiConverterRustBuffer<Removal> {
 
 
 /**
+ * How far a received file has come.
+ */
+data class SavedFile (
+    /**
+     * What the sender has said of the file. Any member can say anything, so never use it as a path unchecked.
+     */
+    val `note`: kotlin.ByteArray
+    ,
+    /**
+     * The file's size in bytes.
+     */
+    val `size`: kotlin.Long
+    ,
+    /**
+     * How many of those bytes are in the folder.
+     */
+    val `saved`: kotlin.Long
+    ,
+    /**
+     * Where the file is. It is set by the piece that makes the file whole, once the file is verified.
+     */
+    val `path`: kotlin.String?
+
+){
+
+
+
+
+    override fun equals(other: Any?): Boolean = other is SavedFile &&
+        note.contentEquals(other.note) &&
+        size == other.size &&
+        saved == other.saved &&
+        path == other.path
+    override fun hashCode(): Int = java.util.Objects.hash(note.contentHashCode(), size, saved, path)
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeSavedFile: FfiConverterRustBuffer<SavedFile> {
+    override fun read(buf: ByteBuffer): SavedFile {
+        return SavedFile(
+            FfiConverterByteArray.read(buf),
+            FfiConverterLong.read(buf),
+            FfiConverterLong.read(buf),
+            FfiConverterOptionalString.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: SavedFile) = (
+            FfiConverterByteArray.allocationSize(value.`note`) +
+            FfiConverterLong.allocationSize(value.`size`) +
+            FfiConverterLong.allocationSize(value.`saved`) +
+            FfiConverterOptionalString.allocationSize(value.`path`)
+    )
+
+    override fun write(value: SavedFile, buf: ByteBuffer) {
+            FfiConverterByteArray.write(value.`note`, buf)
+            FfiConverterLong.write(value.`size`, buf)
+            FfiConverterLong.write(value.`saved`, buf)
+            FfiConverterOptionalString.write(value.`path`, buf)
+    }
+}
+
+
+
+/**
  * The result of `Node.syncReport`.
  */
 data class SyncReport (
@@ -12111,6 +12372,84 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterULong.write(value.`valuesDeclined`, buf)
             FfiConverterULong.write(value.`unconfirmedMessages`, buf)
             FfiConverterULong.write(value.`unconfirmedBytes`, buf)
+    }
+}
+
+
+
+/**
+ * A message or a file of this node that no keeper has stored yet.
+ */
+data class Upload (
+    /**
+     * The id of the message, or of the file's first piece.
+     */
+    val `id`: MessageId
+    ,
+    /**
+     * The file's note, or the message's first 256 bytes.
+     */
+    val `note`: kotlin.ByteArray
+    ,
+    /**
+     * The size of the file or message, in bytes.
+     */
+    val `size`: kotlin.Long
+    ,
+    /**
+     * How many of those bytes this node has published. It is less than the size only for a file that is unfinished.
+     */
+    val `published`: kotlin.Long
+    ,
+    /**
+     * How many of those bytes a keeper has acknowledged. It is 0 for a message, which is acknowledged as a whole.
+     */
+    val `stored`: kotlin.Long
+
+){
+
+
+
+
+    override fun equals(other: Any?): Boolean = other is Upload &&
+        id == other.id &&
+        note.contentEquals(other.note) &&
+        size == other.size &&
+        published == other.published &&
+        stored == other.stored
+    override fun hashCode(): Int = java.util.Objects.hash(id, note.contentHashCode(), size, published, stored)
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeUpload: FfiConverterRustBuffer<Upload> {
+    override fun read(buf: ByteBuffer): Upload {
+        return Upload(
+            FfiConverterTypeMessageId.read(buf),
+            FfiConverterByteArray.read(buf),
+            FfiConverterLong.read(buf),
+            FfiConverterLong.read(buf),
+            FfiConverterLong.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: Upload) = (
+            FfiConverterTypeMessageId.allocationSize(value.`id`) +
+            FfiConverterByteArray.allocationSize(value.`note`) +
+            FfiConverterLong.allocationSize(value.`size`) +
+            FfiConverterLong.allocationSize(value.`published`) +
+            FfiConverterLong.allocationSize(value.`stored`)
+    )
+
+    override fun write(value: Upload, buf: ByteBuffer) {
+            FfiConverterTypeMessageId.write(value.`id`, buf)
+            FfiConverterByteArray.write(value.`note`, buf)
+            FfiConverterLong.write(value.`size`, buf)
+            FfiConverterLong.write(value.`published`, buf)
+            FfiConverterLong.write(value.`stored`, buf)
     }
 }
 
@@ -14368,6 +14707,38 @@ public object FfiConverterOptionalTypePublisherConfig: FfiConverterRustBuffer<Pu
 /**
  * @suppress
  */
+public object FfiConverterOptionalTypeSavedFile: FfiConverterRustBuffer<SavedFile?> {
+    override fun read(buf: ByteBuffer): SavedFile? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypeSavedFile.read(buf)
+    }
+
+    override fun allocationSize(value: SavedFile?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypeSavedFile.allocationSize(value)
+        }
+    }
+
+    override fun write(value: SavedFile?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypeSavedFile.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
 public object FfiConverterOptionalTypeTimeoutConfig: FfiConverterRustBuffer<TimeoutConfig?> {
     override fun read(buf: ByteBuffer): TimeoutConfig? {
         if (buf.get().toInt() == 0) {
@@ -15006,6 +15377,34 @@ public object FfiConverterSequenceTypeOpenInvitation: FfiConverterRustBuffer<Lis
         buf.putInt(value.size)
         value.iterator().forEach {
             FfiConverterTypeOpenInvitation.write(it, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterSequenceTypeUpload: FfiConverterRustBuffer<List<Upload>> {
+    override fun read(buf: ByteBuffer): List<Upload> {
+        val len = buf.getInt()
+        return List<Upload>(len) {
+            FfiConverterTypeUpload.read(buf)
+        }
+    }
+
+    override fun allocationSize(value: List<Upload>): ULong {
+        val sizeForLength = 4UL
+        val sizeForItems = value.map { FfiConverterTypeUpload.allocationSize(it) }.sum()
+        return sizeForLength + sizeForItems
+    }
+
+    override fun write(value: List<Upload>, buf: ByteBuffer) {
+        buf.putInt(value.size)
+        value.iterator().forEach {
+            FfiConverterTypeUpload.write(it, buf)
         }
     }
 }

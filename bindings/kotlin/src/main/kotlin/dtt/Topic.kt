@@ -472,6 +472,56 @@ public class Topic internal constructor(
     public suspend fun commit(cursor: ULong?): Unit = native { raw.commit(cursor, null) }
 
     /**
+     * Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those
+     * messages to [savePiece].
+     *
+     * It returns once the whole file is flushed to this node's log, which works offline. While members are connected, it
+     * goes at their pace. [unconfirmed] shows the progress. Afterward, [Node.sync] waits until a keeper has the file.
+     *
+     * After a kill or a cancellation, call it again with the same file and note. If the node has kept its id, the call
+     * continues behind the last piece in the log.
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the topic has no log, the file cannot be opened or changes while it is read, or the note is
+     *   too long.
+     * - `SYSTEM`: `log.size` is too small for the file, on this node or on every connected keeper, or the disk has failed.
+     * - `REFUSED`: the topic is managed, and this node may not write.
+     * - `CLOSED`: the topic is closed.
+     */
+    public suspend fun sendFile(path: String, note: ByteArray = ByteArray(0)): Unit =
+        native { raw.sendFile(wellFormed("path", path), note, null) }
+
+    /**
+     * The same for the descriptor of a regular file, such as `fd` of Android's `ParcelFileDescriptor`. The descriptor stays
+     * the caller's, and its position does not move. A pipe is refused with `INVALID_ARGUMENT`, since the file is read twice.
+     */
+    public suspend fun sendFile(descriptor: Int, note: ByteArray = ByteArray(0)): Unit =
+        native { raw.sendDescriptor(descriptor, note, null) }
+
+    /**
+     * This node's messages and files that no keeper has stored yet: at most [limit], the oldest first.
+     *
+     * It asks no other member, so it works offline. With a log, it includes earlier runs. A row also leaves the list when
+     * this node's own log trims it, so an empty list is no proof of delivery. For that, call [Node.sync].
+     */
+    public suspend fun unconfirmed(limit: Int = 100): List<Upload> = native { raw.unconfirmed(limit.toLong(), null) }
+
+    /**
+     * Saves a received piece of a file in a folder, and tells how far that file has come. The result is null if the message
+     * is no piece.
+     *
+     * It returns when the piece is on disk. Pieces may come in any order, and more than once. With the last piece, the file
+     * is verified, and the result has its `path`. The folder is made if need be, and only one process may save into it.
+     *
+     * @throws DttException
+     * - `INVALID_ARGUMENT`: the topic has no log.
+     * - `SYSTEM`: the folder cannot be written, as on a full disk. The call can be repeated.
+     * - `CLOSED`: the topic is closed.
+     */
+    public suspend fun savePiece(message: Message, folder: String): SavedFile? =
+        native { raw.savePiece(message, wellFormed("folder", folder), null) }
+
+    /**
      * Waits until all that is in the topic's log survives a loss of power.
      *
      * @throws DttException `SYSTEM` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log

@@ -333,6 +333,29 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("commit")
     public fun commitForJava(cursor: Long?): CompletableFuture<Void?> = done { topic.commit(cursor?.toULong()) }
 
+    /**
+     * Publishes a file as a run of messages, with a note of up to 1,024 bytes. Readers pass those messages to `savePiece`.
+     *
+     * The future completes once the whole file is flushed to this node's log, which works offline. After a kill, call it
+     * again with the same file and note, and it continues. See [Topic.sendFile] for the details and the errors.
+     */
+    @SinceKotlin("99.0") @JvmName("sendFile") @JvmOverloads
+    public fun sendFileForJava(path: String, note: ByteArray = ByteArray(0)): CompletableFuture<Void?> = done { topic.sendFile(path, note) }
+
+    /** The same for the descriptor of a regular file. Keep the descriptor open until the future is done. */
+    @SinceKotlin("99.0") @JvmName("sendFile") @JvmOverloads
+    public fun sendFileForJava(descriptor: Int, note: ByteArray = ByteArray(0)): CompletableFuture<Void?> =
+        done { topic.sendFile(descriptor, note) }
+
+    /** This node's messages and files that no keeper has stored yet, the oldest first: see [Topic.unconfirmed]. */
+    @SinceKotlin("99.0") @JvmName("unconfirmed") @JvmOverloads
+    public fun unconfirmedForJava(limit: Int = 100): CompletableFuture<List<Upload>> = future { topic.unconfirmed(limit) }
+
+    /** Saves a received piece of a file in a folder. The result is null if the message is no piece: see [Topic.savePiece]. */
+    @SinceKotlin("99.0") @JvmName("savePiece")
+    public fun savePieceForJava(message: Message, folder: String): CompletableFuture<SavedFile?> =
+        future { topic.savePiece(message, folder) }
+
     /** Waits until all that is in the topic's log survives a loss of power. */
     @SinceKotlin("99.0") @JvmName("flush")
     public fun flushForJava(): CompletableFuture<Void?> = done { topic.flush() }
