@@ -52,6 +52,7 @@ Publish messages to all members of a topic. The exit code is 0 if each message w
     source = parser.add_mutually_exclusive_group()
     _add_message(parser, source)
     source.add_argument("-l", "--lines", action="store_true", help="send each line of stdin as a message")
+    source.add_argument("--file", metavar="FILE", type=_options.file, help="send a file in pieces; needs --log")
     parser.add_argument("--log", metavar="FILE", type=_options.file, help="write the messages to this log first")
     _add_stores(parser)
     _add_time(parser, "--wait", "how long to wait for a member, and then for each confirmation")
@@ -67,6 +68,7 @@ Print a topic's messages, one per line. With --log, continue where the last run 
     form.add_argument("--raw", action="store_true", help="no line feed after a message")
     parser.add_argument("--count", metavar="COUNT", type=_options.whole_number(1), help="exit after COUNT messages")
     parser.add_argument("--log", metavar="FILE", type=_options.file, help="store the messages in this log")
+    parser.add_argument("--save", metavar="FOLDER", type=_options.file, help="save files there, and print their paths")
     start = parser.add_mutually_exclusive_group()
     start.add_argument(
         "--after",

@@ -14,6 +14,7 @@ from typing import Any
 
 import dtt
 from dtt import _dtt
+from dtt.cli._scripts import _pub_file
 from dtt.cli._scripts._receipts import Receipts
 from dtt.cli._shared import _amounts, _content, _job, _outbox, _session
 from dtt.cli._shared._console import Console, Terminal
@@ -37,6 +38,8 @@ LOSS = (
 
 def run(options: argparse.Namespace) -> int:
     """Sends messages, and succeeds only if each of them outlives this process."""
+    if options.file is not None:
+        return _pub_file.run(options)
     _content.check_input(options)
     _session.exit_on_signals()
     target, terminal = _session.Target(options), Terminal(options)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import itertools
 import math
 import threading
@@ -14,11 +15,12 @@ from datetime import datetime, timezone
 
 import dtt
 from dtt import blocking
-from dtt.cli._scripts import _selection
+from dtt.cli._scripts import _selection, _sub_save
 from dtt.cli._scripts._cursor import CursorFile
 from dtt.cli._scripts._selection import Omitted, Selection
 from dtt.cli._shared import _content, _history, _job, _notices, _session, _signals, _since, _streams
 from dtt.cli._shared._exit import MISSING, NOBODY, Failed
+from dtt.cli._shared._progress import ProgressBar
 
 #: How long --until-caught-up stays without a neighbor, or the ticket's keeper, unless --wait is given, in seconds.
 NEIGHBOR_TIMEOUT = 30
@@ -38,6 +40,9 @@ def run(options: argparse.Namespace) -> int:
     if options.resume or options.until_caught_up or options.since is not None:
         _session.require_v2(options, target.config)
 
+    if options.save is not None:
+        _sub_save.check(options, has_log=log is not None)
+
     future_warning = None if options.since is None else _since.future_warning(options.since)
     if future_warning is not None:
         _notices.tell(future_warning)
@@ -50,7 +55,7 @@ def run(options: argparse.Namespace) -> int:
             # Only the first subscriber gets the events since the join, and a check of the topic's health subscribes too.
             events = _polled(_events(topic, options, None), own.take)
             share(own.put)
-            return _print(topic, Selection(options.since).apply(events), options, signals, None, None)
+            return _print(topic, Selection(options.since).apply(events), options, signals, ProgressBar(), None, None)
 
     with target.hold(history=options.history) as (topic, share), contextlib.ExitStack() as stack:
         saved = stack.enter_context(contextlib.closing(CursorFile(log, topic))) if _resumes(options) else None
@@ -64,7 +69,9 @@ def run(options: argparse.Namespace) -> int:
             )
 
         events = itertools.chain(lags, _polled(_events(topic, options, after)))
-        return _print(topic, selection.apply(events), options, signals, after, saved, starts_later)
+        bar = ProgressBar()
+        stack.callback(bar.clear)
+        return _print(topic, selection.apply(events), options, signals, bar, after, saved, starts_later)
 
 
 def _resumes(options: argparse.Namespace) -> bool:
@@ -185,6 +192,7 @@ def _print(
     events: Iterator[dtt.Event | Omitted | None],
     options: argparse.Namespace,
     signals: _signals.Handler,
+    bar: ProgressBar,
     after: int | None,
     saved: CursorFile | None,
     starts_later: bool = False,
@@ -193,6 +201,7 @@ def _print(
 
     ``starts_later`` says that ``--since`` lies in the future. That may be a mistake until a message has been printed.
     """
+    show = functools.partial(_show, options) if options.save is None else _sub_save.Saver(topic, options, bar).save
     last = time.monotonic()
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
@@ -208,13 +217,14 @@ def _print(
             last = time.monotonic()
         elif isinstance(event, dtt.Received):
             if saved is None or event.cursor is None:
-                _show(event, options)
+                count += show(event)
             else:
                 with signals.deferred():
-                    _show(event, options)
+                    count += show(event)
                     saved.save(event.cursor)
-            count, last, trailing_gaps = count + 1, time.monotonic(), []
+            last, trailing_gaps = time.monotonic(), []
         elif isinstance(event, dtt.Missed | dtt.Lagged):
+            bar.clear()
             _notices.tell(_describe_gap(event, after, is_first))
             if options.json:
                 _content.write_json(_content.event_as_json(event))
@@ -277,11 +287,13 @@ def _next(events: dtt.Events) -> dtt.Event | None:
         raise dtt.ClosedError("the topic is closed") from None
 
 
-def _show(message: dtt.Received, options: argparse.Namespace) -> None:
+def _show(options: argparse.Namespace, message: dtt.Received) -> bool:
+    """Returns whether the message counts for ``--count``."""
     if options.json:
         _content.write_json(_content.event_as_json(message))
     else:
         _content.write(message.content if options.raw else message.content + b"\n")
+    return True
 
 
 def _describe_gap(event: dtt.Missed | dtt.Lagged, after: int | None, is_first: bool) -> str:
