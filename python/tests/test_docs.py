@@ -26,6 +26,7 @@ DOCUMENTS = [*INTRODUCTIONS, "docs/guides/offline.md", "docs/guides/secrets.md"]
 # The programs of these pages run all their members on a testnet of their own, and their comments say what they print.
 SELF_CONTAINED = [
     *sorted(f"docs/concepts/{page.name}" for page in ROOT.glob("docs/concepts/*.md")),
+    "docs/guides/files.md",
     "docs/guides/recipes.md",
     "docs/what-is-safe.md",
     "README.md",
@@ -154,11 +155,6 @@ def test_the_bot_answers_a_line_of_the_chat(testnet: dtt.Testnet) -> None:
     assert event is not None
     answer = _messages.read(event.content)
     assert (answer.nick, answer.text.isdigit()) == ("bot", True), answer
-
-
-def test_the_file_transfer_ends_with_an_equal_copy() -> None:
-    result = run_as_printed((ROOT / "examples/python/file_transfer.py").read_text())
-    assert (result.returncode, result.stdout.splitlines()[-1:], result.stderr) == (0, ["True"], ""), result.stdout
 
 
 @pytest.mark.parametrize(("name", "source"), blocks(SELF_CONTAINED), ids=[name for name, _ in blocks(SELF_CONTAINED)])

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import re
-import runpy
 import signal
 import sqlite3
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -15,7 +13,7 @@ from typing import Any
 
 import pytest
 from conftest import PATIENCE
-from test_docs import ROOT, blocks, start
+from test_docs import blocks, start
 
 import dtt
 from dtt import blocking
@@ -249,43 +247,5 @@ def test_jobs_are_done_while_a_worker_restarts(testnet: dtt.Testnet, keeper: blo
             waiting = asyncio.create_task(submit(topic))
             async with dtt.Node(config) as restarted, restarted.join(ticket, on_request=worker(1)):
                 await waiting
-
-    asyncio.run(main())
-
-
-def test_a_restarted_receiver_resumes_a_file(testnet: dtt.Testnet, keeper: blocking.Topic, tmp_path: Path) -> None:
-    transfer = runpy.run_path(str(ROOT / "examples/python/file_transfer.py"))
-    ticket = keeper.ticket(addresses=True)
-    first_round = 4 * transfer["PIECE"]
-    content = os.urandom(first_round + 1000)
-    (tmp_path / "original").write_bytes(content)
-    offer = transfer["offer"](tmp_path / "original")
-    offsets: list[int] = []
-
-    def break_off(request: dtt.Request) -> Any:
-        if int.from_bytes(request.content, "big") >= first_round:
-            raise dtt.HandlerBusyError
-        return offer(request)
-
-    def record(request: dtt.Request) -> Any:
-        if request.content:
-            offsets.append(int.from_bytes(request.content, "big"))
-        return offer(request)
-
-    async def fetch(owner: dtt.Node, name: str) -> bytes:
-        async with dtt.Node(testnet.node_config()) as guest, guest.join(ticket, timeout=PATIENCE) as topic:
-            await transfer["fetch"](topic, owner.id, tmp_path / name)
-        return (tmp_path / name).read_bytes()
-
-    async def main() -> None:
-        async with dtt.Node(testnet.node_config()) as owner:
-            offering = await owner.join(ticket, on_request=break_off, timeout=PATIENCE)
-            with pytest.raises(dtt.BusyError):
-                await fetch(owner, "first")
-
-            offering.on_request(record)
-            assert await fetch(owner, "first") == content
-            assert await fetch(owner, "second") == content
-        assert offsets.count(0) == 1
 
     asyncio.run(main())

@@ -65,6 +65,7 @@ nav:
   - Guides:
       - docs/guides/packages.md
       - docs/guides/recipes.md
+      - docs/guides/files.md
       - docs/guides/applications.md
       - docs/guides/operating.md
       - docs/guides/fleets.md
@@ -96,6 +97,7 @@ nav:
       - spec/values.md
       - spec/access.md
       - spec/files.md
+      - spec/file-pieces.md
       - spec/mqtt.md
       - spec/results.md
       - spec/damage.md
