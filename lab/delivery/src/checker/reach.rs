@@ -53,8 +53,10 @@ impl Model<'_> {
             && !trace.failed_to_reach(neighbor, time.clone()).any(|member| member == own.member);
         // replication.md: a source has failed when "the failure detector has declared it dead". The path may have broken before the
         // call, as a tunnel does whose forwarder is killed. The loss of such a neighbor is no eviction.
-        let is_dead = trace.was_broken(own.member, neighbor, time.clone())
-            && trace.lost_neighbor(process, neighbor, time.clone());
+        // Without a live subscriber, only the samples show that loss.
+        let is_lost = trace.lost_neighbor(process, neighbor, time.clone())
+            || !own.reads_live && !trace.had_neighbor(process, neighbor, time.clone());
+        let is_dead = is_lost && trace.was_broken(own.member, neighbor, time.clone());
         was_neighbor && is_reachable && !is_dead || trace.were_neighbors(process, neighbor, time)
     }
 
