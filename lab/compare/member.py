@@ -101,6 +101,10 @@ class Program:
         self.stored_labels = []
         if role == "server":
             self.topic.on_request(lambda request: request.content.rstrip())
+            # Since 0.2.0, a full member without a log confirms only if its program subscribes.
+            options = self.node.config.topics
+            if not options.log.path and not options.delivery.publish_only:
+                self.topic.events().close()
         elif role == "reader":
             self.events = self.topic.events(timeout)
         elif role == "phone":
