@@ -78,7 +78,6 @@ nav:
       - docs/guides/windows.md
       - docs/guides/troubleshooting.md
   - Reference:
-      - docs/reference/contract.md
       - docs/reference/guarantees.md
       - docs/reference/limits.md
       - docs/reference/command.md

@@ -163,7 +163,7 @@ impl Model<'_> {
                 .any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
 
-    /// contract.md: "A loss is reported only if the node cannot rule it out." A side file that was lost in this time may have held an
+    /// The contract: "A loss is reported only if the node cannot rule it out." A side file that was lost in this time may have held an
     /// unconfirmed message. An older copy of an open log's file lacks its side files too.
     ///
     /// logs.md restores a backup thus: "stop the node, delete `<log.path>-wal*`, and copy the backup to `log.path`". If those files

@@ -1,4 +1,4 @@
-//! Holds a run against the rules of `docs/reference/contract.md`. All quotations are from that page.
+//! Holds a run against the rules of `docs/reference/guarantees.md#the-contract`. All quotations are from that section.
 //!
 //! The checker of the guarantees follows the manual, so a fault that the manual describes as design passes there. This checker shares
 //! neither its model nor its exemptions. It judges by what the disks and the subscribers have, and accepts only the contract's own exceptions.
