@@ -45,6 +45,7 @@ nav:
       - docs/languages/rust.md
       - docs/languages/python.md
       - docs/languages/c.md
+      - docs/languages/cpp.md
       - docs/languages/go.md
       - docs/languages/node.md
       - docs/languages/browser.md

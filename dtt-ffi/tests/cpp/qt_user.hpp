@@ -1,4 +1,4 @@
-// For `c++ -include`: types a note into the Qt program of docs/languages/c.md, and quits when its list shows that note.
+// For `c++ -include`: types a note into the Qt program of docs/languages/cpp.md, and quits when its list shows that note.
 #ifdef QT_WIDGETS_LIB
 #include <QtWidgets>
 
