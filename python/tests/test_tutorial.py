@@ -132,16 +132,3 @@ def test_the_first_screen_of_the_readme(tmp_path: Path) -> None:
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, "door open\n", "")
     assert "# prints: door open" in program
-
-
-def test_the_chat_of_the_readme(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    ticket, first, second = (line for line in shell_blocks("README.md")[2] if "dtt " in line)
-    with contextlib.ExitStack() as stack:
-        terminals = Terminals(testnet, tmp_path, stack)
-        terminals.run("here", ticket)
-        terminals.run("here", first)
-        terminals.run("here, terminal 2", second)
-        terminals.type("here, terminal 2", "hello, ann")
-        terminals.wait_for("here", "hello, ann")
-        terminals.type("here", "hello, bob")
-        terminals.wait_for("here, terminal 2", "hello, bob")

@@ -428,7 +428,7 @@ def install_table() -> list[Suite]:
     # These share one build of the profile `source`. Swift's own suite sets up its compiler.
     after = ("install/python", "swift/short")
     return [
-        rows("python", "python"),
+        rows("python", "python command"),
         rows("others", "c go swift java node", needs=after, tools="go javac mvn node pkg-config", probe=lacks_tools),
         rows("rust", "rust", needs=("rust/unlocked",)),
     ]
