@@ -28,8 +28,8 @@ let package = Package(
         .target(
             name: "DttGenerated", dependencies: ["CDtt"], path: sources + "DttGenerated", swiftSettings: [.swiftLanguageMode(.v5)],
             linkerSettings: ["Network", "Security", "SystemConfiguration"].map {
-                .linkedFramework($0, .when(platforms: [.macOS, .iOS]))
-            }),
+                LinkerSetting.linkedFramework($0, .when(platforms: [.macOS, .iOS]))
+            } + [.linkedLibrary("resolv", .when(platforms: [.iOS]))]),
         .target(
             name: "Dtt", dependencies: ["DttGenerated"], path: sources + "Dtt",
             exclude: binary == nil ? [privacy] : [], resources: binary == nil ? [] : [.copy(privacy)]),

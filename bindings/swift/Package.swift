@@ -25,8 +25,8 @@ let package = Package(
             name: "DttGenerated", dependencies: ["CDtt"], swiftSettings: [.swiftLanguageMode(.v5)],
             // What the static library in the framework needs, which cannot say so itself.
             linkerSettings: ["Network", "Security", "SystemConfiguration"].map {
-                .linkedFramework($0, .when(platforms: [.macOS, .iOS]))
-            }),
+                LinkerSetting.linkedFramework($0, .when(platforms: [.macOS, .iOS]))
+            } + [.linkedLibrary("resolv", .when(platforms: [.iOS]))]),
         .target(
             name: "Dtt", dependencies: ["DttGenerated"], exclude: isMac ? [] : [privacy], resources: isMac ? [.copy(privacy)] : []),
         .testTarget(name: "DttTests", dependencies: ["Dtt"]),
