@@ -86,7 +86,7 @@ def test_both_commands_draw_a_bar_on_a_terminal(shell: Shell, video: Path) -> No
     ):
         screen, terminal = pty.openpty()
         with open(screen, "rb", buffering=0) as shown, open(terminal, "wb") as errors:
-            assert shell.start(str(command), *arguments, stderr=errors).wait(2 * PATIENCE) == 0
+            assert shell.start(str(command), *map(str, arguments), stderr=errors).wait(2 * PATIENCE) == 0
             assert f"\r{bar} of 585.9 KiB video.mp4" in shown.read(4096).decode()
 
 
@@ -94,3 +94,14 @@ def test_the_flags_need_a_log(shell: Shell, video: Path) -> None:
     for command, flag in ("pub", "--file"), ("sub", "--save"):
         code, _, errors = ended(shell.start(command, flag, video))
         assert code == 2 and "--log is needed as well" in errors, errors
+
+
+def test_a_tilde_means_the_home_folder(
+    testnet: dtt.Testnet, video: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    with blocking.Node(testnet.node_config()) as node, node.join(dtt.Ticket.create(), log=tmp_path / "log") as topic:
+        topic.send_file(f"~/{video.name}")
+        *_, file = (topic.save_piece(event, "~/in") for event in topic.stored_after())
+        assert file is not None and file.path is not None
+        assert file.path.parent == tmp_path / "in"

@@ -13,7 +13,10 @@ use iroh_gossip::proto::Scope;
 
 use super::Topic;
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        home::expand_home,
+    },
     delivery::UnansweredMessages,
     events::Message,
     file_transfer::{self, Listing, SavedFile, Source, Upload},
@@ -103,7 +106,8 @@ impl Topic {
     /// # Ok(()) }
     /// ```
     pub async fn send_file(&self, path: impl AsRef<Path>, note: impl Into<Bytes>) -> Result<()> {
-        self.send_source(Source::at(path.as_ref().to_owned()), note.into()).await
+        let path = expand_home("path", path.as_ref(), Path::new(""))?;
+        self.send_source(Source::at(path), note.into()).await
     }
 
     /// Not for programs: [`Topic::send_file`] for a file that has no path, as from Android's gallery.
@@ -205,6 +209,7 @@ impl Topic {
     ) -> Result<Option<SavedFile>> {
         let log = self.log()?;
         self.inner.parts.membership.ensure_open()?;
+        let folder = expand_home("folder", &folder, Path::new(""))?;
         self.v2_features()?.files.saver.save(log, self.id(), (author, is_signed), &content, folder).await
     }
 }
