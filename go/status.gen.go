@@ -33,6 +33,7 @@ const (
 	// The member that was asked answers too many requests already.
 	ErrMemberBusy Status = 13
 	// The connection to the member that was asked ended before the answer had come. Its program may have got the request.
+	// From dtt_node_sync: a message or a value of this node may be lost.
 	ErrLost Status = 14
 	// The library panicked. The message is the panic's text. Nothing else is affected. Please report it.
 	ErrPanic Status = 100

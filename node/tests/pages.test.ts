@@ -34,6 +34,8 @@ for (const file of readdirSync('build/docs').sort()) {
     const names = new Set([...source.matchAll(/\.join\('([^']+)'/g)].map(([, name]) => name ?? ''));
     const node = await start();
     const topics = await Promise.all([...names].map((name) => node.join(name, { secret: 'our secret' })));
+    // Only a member that reads acknowledges the program's message.
+    for (const topic of topics) topic.events().close();
     // Some programs run until Ctrl-C.
     const isEndless = source.includes('for await') && !/^await node.close|disposeResources/m.test(source);
     let interrupted = false;

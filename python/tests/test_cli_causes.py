@@ -159,7 +159,7 @@ def try_twice(cause: Cause, folder: Path) -> None:
 
         if BY_DHT in cause.our_flags:
             server = f"{OPTIONS},dht.bootstrap=none,dht.server_mode=true,dht.port=7000"
-            await_line(theirs.start("sub -v --no-lan dht", DTT_CONFIG=server), "joining")
+            await_line(theirs.start("sub -v --no-lan --public dht", DTT_CONFIG=server), "joining")
 
         keeper = theirs.start(f"keep -v ticket --dir keeper --key-file owner --port 4433 {cause.their_flags}")
         their_id = await_line(keeper, "joining topic", "bound: 0.0.0.0:4433").split("joining topic ")[1][:10]

@@ -9,6 +9,7 @@ import stat
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 from conftest import PATIENCE
@@ -19,7 +20,7 @@ from dtt import blocking
 from dtt.cli._shared import _streams
 
 #: None of them can reach the network, even if it fails to refuse.
-OFFLINE = {"DTT_BOOTSTRAP": "127.0.0.1:1", "DTT_CONFIG": "lan=false"}
+OFFLINE: dict[str, Any] = {"DTT_BOOTSTRAP": "127.0.0.1:1", "DTT_CONFIG": "lan=false"}
 
 
 @pytest.mark.parametrize("command", ["pub -m x", "chat", "peek", "log export"])

@@ -157,9 +157,10 @@ def test_a_crash_after_a_new_keepers_first_message_is_no_loss(shell: Shell, tmp_
 def test_a_kill_does_not_hide_a_device_that_has_only_connected(shell: Shell, tmp_path: Path) -> None:
     folder = tmp_path / "k"
     keeper, _ = keep(shell, folder, shell.ticket_file)
-    with shell.member():
-        device = str(shell.ids[-1])
-        eventually(lambda: any(device in path.read_text() for path in folder.glob("members/[!.]*")), "it is saved")
+    topic = shell.member()
+    device = str(shell.ids[-1])
+    eventually(lambda: any(device in path.read_text() for path in folder.glob("members/[!.]*")), "it is saved")
+    topic.close()
     keeper.kill()
     keeper.wait()
 

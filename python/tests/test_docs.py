@@ -110,6 +110,11 @@ def unannounced(errors: str, source: str) -> str:
     return errors
 
 
+def after_a_signal(errors: str) -> str:
+    """A signal ends the wait of `close`. If the acknowledgment was still on its way, the program says so."""
+    return re.sub("the topic is closed, but no other member has acknowledged its newest message.*\n", "", errors)
+
+
 def needs_a_signal(source: str) -> bool:
     return "SIGTERM" in source or ("except KeyboardInterrupt" in source and "break" not in source)
 
@@ -137,6 +142,7 @@ def run(testnet: dtt.Testnet, source: str, message: Callable[[str], bytes]) -> d
         if process.poll() is None:
             process.kill()
         output, errors = process.communicate()
+        errors = after_a_signal(errors) if ended else errors
         assert (process.returncode, unannounced(errors, source)) == (0, ""), (output, errors)
         if "!echo " not in source:
             return None
@@ -183,7 +189,7 @@ def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Te
         for process in three:
             process.send_signal(signal.SIGINT)
             _, errors = process.communicate(timeout=PATIENCE)
-            assert (process.returncode, errors) == (0, "")
+            assert (process.returncode, after_a_signal(errors)) == (0, "")
         assert [len(greetings) for greetings in heard] == [2, 2, 2], heard
         assert len(set().union(*heard)) == 3, heard
 

@@ -404,9 +404,9 @@ def error():
     dtt.Ticket("no ticket")
 
 def value():
-    topic = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[2:])).start().join(
-        dtt.Ticket.create(), options="delivery.confirm_on_close=false")
-    topic.set("key", "content", stores=0)
+    node = dtt.blocking.Node(dtt.Testnet.node_config_for(sys.argv[3:])).start()
+    topic = node.join(dtt.Ticket.create(), log=sys.argv[2])
+    topic.set("key", "content")
     _values.Value.__init__ = linger
     topic.values(wait=False)
 
@@ -429,6 +429,8 @@ sys.slow = Slow()
 
 
 @pytest.mark.parametrize("work", ["error", "value", "path"])
-def test_a_daemon_thread_inside_a_native_call_does_not_crash_the_exit(testnet: dtt.Testnet, work: str) -> None:
-    done = run_program(INSIDE_A_CALL, work, *testnet.bootstrap)
+def test_a_daemon_thread_inside_a_native_call_does_not_crash_the_exit(
+    testnet: dtt.Testnet, tmp_path: Path, work: str
+) -> None:
+    done = run_program(INSIDE_A_CALL, work, str(tmp_path / "log"), *testnet.bootstrap)
     assert (done.returncode, done.stderr) == (0, "")

@@ -1020,6 +1020,8 @@ async def a_message_says_who_sent_it_when_and_to_whom(world: World) -> None:
 async def a_topic_says_what_it_is_and_who_has_a_message(world: World) -> None:
     do = world.driver.do
     writer, reader = await world.pair()
+    # A member without a log confirms only if its program reads.
+    await world.queue(reader)
     assert list(present(await world.driver.items("holders", writer.name, b"hello"))) == [reader.node.id]
     # A page's statistics are a snapshot, which may be a moment old.
     while (about := (await do("about", writer.name)).split(","))[4] == "0":

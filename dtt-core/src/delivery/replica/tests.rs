@@ -185,9 +185,11 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
     member.receive(session(2), 0, member.second - 7, Arrival::Response(task));
     assert_eq!(member.events(), ["0"]);
 
+    // A report names its author, and only about half of the jobs' ids are public keys.
+    let returning = (2..).map(job).find(|id| EndpointId::from_bytes(&id.author).is_ok()).unwrap();
     let age = (member.second - 3) * 1000;
-    member.claim(Have { marks: vec![(2, age), (3, 0)], ..have(job(2), 3, 0, Ranges::default()) });
-    member.receive(job(2), 2, member.second, Arrival::Gossip);
+    member.claim(Have { marks: vec![(2, age), (3, 0)], ..have(returning, 3, 0, Ranges::default()) });
+    member.receive(returning, 2, member.second, Arrival::Gossip);
     member.wait(30);
     assert_eq!(member.events(), ["gap 1", "2"], "its first message was delivered, and so was that of the first job");
 

@@ -246,11 +246,11 @@ const PERCENTAGES: [(Feature, u32); 90] = [
     (AbsentKeepers, 40),
     (PassingReaders, 25),
     (LongHistory, 10),
-    (MarkedKeepers, 50),
     (Commits, 12),
     (SmallDefaults, 12),
     (SavedLimits, 10),
     (Backlog, 8),
+    (MarkedKeepers, 50),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -338,6 +338,7 @@ impl Feature {
             // Each of these pairs takes minutes.
             Crowd | Sensors => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
+            MarkedKeepers => !Fleets.can_meet(other),
             _ => self.concerns_fleets() && Fleets.excludes(other),
         }
     }

@@ -12,7 +12,8 @@ class FilesTest {
     @TempDir
     lateinit var folder: File
 
-    private fun libc(function: String, vararg arguments: Any): Int = NativeLibrary.getInstance("c").getFunction(function).invokeInt(arguments)
+    private fun libc(function: String, vararg arguments: Any): Int =
+        NativeLibrary.getInstance("c").getFunction(function).invokeInt(arguments)
 
     private fun withTopic(test: suspend (Topic) -> Unit): Unit = live {
         node().use { node ->
