@@ -9,6 +9,8 @@ import resource
 from pathlib import Path
 
 import pytest
+from conftest import run_program
+from test_cli import here
 
 import dtt
 from dtt import cli
@@ -136,3 +138,10 @@ def test_a_file_has_to_fit_into_a_message(tmp_path: Path) -> None:
         _messages.file("ann", path, 1000)
     with pytest.raises(OSError, match="not a regular file"):
         _messages.file("ann", tmp_path, 1000)
+
+
+def test_a_short_command_loads_no_event_loop(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    (tmp_path / "ticket").write_text(str(dtt.Ticket.create()))
+    line = ["pub", "-m", "hi", "--ticket-file", str(tmp_path / "ticket"), "--log", str(tmp_path / "log"), "--wait", "0"]
+    program = "import sys\nfrom dtt.cli import main\nprint(main(sys.argv[1:]), 'asyncio' in sys.modules)"
+    assert run_program(program, *line, *here(testnet)).stdout == "0 False\n"

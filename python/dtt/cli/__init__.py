@@ -73,11 +73,25 @@ __all__ = [
 ]
 
 
-def parser() -> argparse.ArgumentParser:
-    """The command line."""
+#: The commands that scripts start again and again. Declaring the arguments of all others would slow each start.
+_FREQUENT: dict[str, Callable[[Any], None]] = {
+    "pub": _script_arguments.add_pub,
+    "sub": _script_arguments.add_sub,
+    "request": _script_arguments.add_request,
+    "set": _script_arguments.add_values,
+    "get": _script_arguments.add_values,
+    "delete": _script_arguments.add_values,
+}
+
+
+def parser(command: str = "") -> argparse.ArgumentParser:
+    """The command line, or a part of it that has ``command``."""
     main = _options.Parser(prog="dtt", usage="dtt COMMAND [OPTION ...]")
     main.add_argument("--version", action="version", version=f"dtt {dtt.__version__}")
     commands = main.add_subparsers(dest="command", required=True, metavar="COMMAND", prog="dtt")
+    if command in _FREQUENT:
+        _FREQUENT[command](commands)
+        return main
 
     _chat_arguments.add_chat(commands)
     _script_arguments.add_pub(commands)
@@ -111,9 +125,10 @@ def _command_first(arguments: Sequence[str]) -> list[str]:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the command and returns its exit code: 0, 1 for an error, 2 for wrong use, or one of those above."""
     arguments = _command_first(sys.argv[1:] if arguments is None else arguments)
+    command = next(iter(arguments), "")
     # A closed stream must not pass for an empty message, or swallow messages.
-    prepare_streams(closed_is_error=next(iter(arguments), "") in ("pub", "sub", "request", "set", "get"))
-    commands = parser()
+    prepare_streams(closed_is_error=command in ("pub", "sub", "request", "set", "get"))
+    commands = parser(command)
     options, others = commands.parse_known_args(arguments)
     if others:
         hint = "" if others[0].startswith("-") else getattr(options, "hint", "; a name with spaces needs quotes")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import asyncio
 from typing import Any
 
 from dtt.cli._shared import _configs, _options
@@ -50,6 +49,8 @@ def add_chat(commands: Any) -> None:
 
 
 def run_chat(options: argparse.Namespace) -> int:
+    import asyncio
+
     from dtt.cli._chat import _chat
 
     return asyncio.run(_chat.run(options))

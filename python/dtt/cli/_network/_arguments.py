@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import asyncio
 from typing import Any
 
 from dtt.cli._shared import _options
@@ -71,6 +70,8 @@ def add_peek(commands: Any) -> None:
 
 
 def run_peek(options: argparse.Namespace) -> int:
+    import asyncio
+
     from dtt.cli._network import _peek
 
     return asyncio.run(_peek.run(options))

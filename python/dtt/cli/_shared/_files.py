@@ -7,7 +7,6 @@ import os
 import re
 import sys
 import unicodedata
-import uuid
 from collections.abc import Generator
 from pathlib import Path
 
@@ -108,7 +107,7 @@ def replace(path: Path, content: bytes, mode: int) -> None:
 
 @contextlib.contextmanager
 def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path, None, None]:
-    unfinished = path.with_name(f".dtt-{uuid.uuid4().hex}")
+    unfinished = path.with_name(f".dtt-{os.urandom(16).hex()}")
     try:
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
             file.write(content)

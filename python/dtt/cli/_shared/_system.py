@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import errno
 import functools
 import os
 import re
 import signal
-import subprocess
 import sys
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import BinaryIO
+from typing import TYPE_CHECKING, BinaryIO
 
 from dtt import _wait
 from dtt.cli._shared import _streams
+
+if TYPE_CHECKING:
+    import asyncio
+    import subprocess
 
 #: What ``-`` stands for in place of a file's name.
 STDIN = "/dev/stdin"
