@@ -16,8 +16,9 @@ from test_cli import DTT, here
 from test_cli_scripts import BINARY, PATIENT, Shell, ended
 
 import dtt
-from dtt import cli
-from dtt.cli._shared import _key_file, _options
+from dtt import blocking, cli
+from dtt.cli._scripts import _values
+from dtt.cli._shared import _key_file, _options, _session
 
 STEERING = "a\x1b[2J\tb\nc/temp"
 
@@ -186,3 +187,21 @@ def test_the_key_follows_the_topic_wherever_the_options_stand() -> None:
     ):
         with pytest.raises(dtt.InvalidArgumentError, match=told):
             parsed(line)
+
+
+def test_get_fetches_only_the_key_that_it_prints(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    keeper = shell.member(log=tmp_path / "log")
+    for key in "kitchen/temp", "photos/1", "photos/2", "a,b=c":
+        keeper.set(key, b"1")
+    assert shell.run("get", "a,b=c", *PATIENT) == (0, b"a,b=c\t1\n", "")
+
+    fetched = []
+    monkeypatch.setattr(_values.GetValues, "run", lambda _, turns, __: fetched.append(fetch(turns.acquire().topic)))
+    monkeypatch.setattr(_session, "exit_on_signals", lambda: None)
+
+    def fetch(topic: blocking.Topic) -> int:
+        topic.values("kitchen/temp", timeout=PATIENCE)
+        return topic.stats().value_keys
+
+    line = ["get", "kitchen/temp", "--ticket-file", str(shell.ticket_file), *here(shell.testnet)]
+    assert (_values.run(cli.parser().parse_args(line)), fetched) == (0, [1])

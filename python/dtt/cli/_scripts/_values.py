@@ -44,6 +44,7 @@ def run(options: argparse.Namespace) -> int:
         printed: list[tuple[str, str]] = []
         while options.watch:
             printed = target.run(WatchValues(wait, word, form, printed), is_lasting=True)
+        target.follow_only(word)
         target.run(GetValues(wait, has_log, word, form))
     return 0
 
@@ -171,7 +172,8 @@ class GetValues(Job):
     def run(self, turns: Turns, console: Console) -> None:
         host = turns.acquire()
         values = _read(host, self.filter, self.wait, self.has_log)
-        if not values and (filters := host.node.config.topics.values.keys):
+        filters = host.node.config.topics.values.keys
+        if not values and filters not in ((), (self.filter,)):
             console.tell(f"no value matches; values.keys limits this node to {' and '.join(map(repr, filters))}")
         if not values and not {"+", "#"} & set(self.filter):
             raise Failed(MISSING, f"{printable(self.filter)} has no value")

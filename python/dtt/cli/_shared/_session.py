@@ -109,6 +109,18 @@ class Target:
         if self.config.secret_key is None:
             self.config = dataclasses.replace(self.config, secret_key=dtt.SecretKey.generate())
 
+    def follow_only(self, filter: str) -> None:
+        """Limits this run's node to the values of one filter, unless a log or other commands need the others too."""
+        topics = self.config.topics
+        is_shared = self.log is not None or self._subject is not None
+        if is_shared or topics.values.keys or filter == "#" or not topics.delivery.publish_only:
+            return
+
+        # The job refuses a wrong filter, and names the right argument.
+        with contextlib.suppress(dtt.InvalidArgumentError):
+            values = dataclasses.replace(topics.values, keys=(filter,))
+            self.config = dataclasses.replace(self.config, topics=dataclasses.replace(topics, values=values))
+
     def run(self, job: Job, console: Console | None = None, is_lasting: bool = False) -> Any:
         """Runs a job in the process that holds the key. If none does, this process holds the key meanwhile.
 
