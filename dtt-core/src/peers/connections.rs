@@ -71,6 +71,8 @@ struct Watched {
 impl Connections {
     /// Waits until the connections that are open now have been closed, and then as long as their peers need to notice.
     pub(crate) fn peers_know(&self) -> impl Future<Output = ()> + Send + use<> {
+        // A connection that has just been closed is still listed, and its peer needs that time too.
+        let has_peers = !self.lock().is_empty();
         let open: Vec<Connection> = self.lock().iter().filter_map(Watched::open).collect();
         let round_trip = open.iter().filter_map(|connection| connection.round_trip()).max().unwrap_or_default();
         async move {
@@ -79,7 +81,9 @@ impl Connections {
             // it closes it.
             drop(open);
             closed.await;
-            sleep(timers::CLOSE_GRACE_PERIOD + round_trip * CLOSE_ROUND_TRIPS).await;
+            if has_peers {
+                sleep(timers::CLOSE_GRACE_PERIOD + round_trip * CLOSE_ROUND_TRIPS).await;
+            }
         }
     }
 
@@ -279,5 +283,17 @@ impl Watched {
 
     fn is_unused(&self) -> bool {
         self.quiet > MAX_IDLE_SWEEPS || self.unused > MAX_UNUSED_SWEEPS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_without_connections_has_no_peer_to_wait_for() {
+        assert!(Connections::default().peers_know().now_or_never().is_some());
     }
 }
