@@ -654,8 +654,8 @@ typedef void (*dtt_rotation_t)(void *userdata,
                                uint8_t *seed);
 
 // The library calls this function for each request of another member. The request belongs to the program: answer it with
-// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Each call has a thread of
-// its own, so several run at once. It may block, and may call any dtt function, also those that close and free. It must not throw.
+// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Several calls run at once,
+// and none waits for another. It may block, and may call any dtt function, also those that close and free. It must not throw.
 typedef void (*dtt_request_callback_t)(void *userdata, dtt_request_t *request);
 
 // The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It runs

@@ -1474,7 +1474,7 @@ public:
     // Calls the function for each request of another member, until the result is destroyed: see dtt_topic_serve.
     //
     // The function takes a const dtt::request & and returns the answer, as text or bytes. Or it takes a dtt::request by value and returns
-    // nothing: then it may keep the request and answer later. Several calls run at once, each on a thread of its own.
+    // nothing: then it may keep the request and answer later. Several calls run at once, on the library's threads.
     //
     // To refuse with a text, the first kind throws dtt::error(DTT_REFUSED, text), and the second calls request::refuse. Any other exception
     // gives the member REFUSED too, but its text goes only to this node's log, or to standard error.

@@ -1,4 +1,4 @@
-//! Requests by callback: each on a thread of its own, so that a slow answer holds up no other.
+//! Requests by callback. Each gets a thread that is idle, or a new one, so a slow answer holds up no other.
 
 use std::{
     cell::Cell,
@@ -25,7 +25,7 @@ thread_local! {
     static INSIDE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs the application's code on a thread that was started for it, and notes that it does.
+/// Runs the application's code on a thread that is meant for such code, and notes that it does.
 pub(crate) fn inside<T>(mask: Mask, call: impl FnOnce() -> T) -> T {
     mask.apply();
     dispatch::mark_program_thread();
@@ -163,10 +163,8 @@ impl Answering {
                     drop(running);
                 };
 
-                // The member is told that nobody answers, as if the program had dropped the request.
-                if let Err(error) = std::thread::Builder::new().name("dtt-request".into()).spawn(call) {
-                    tracing::warn!(target: "dtt::callback", %error, "no thread for a request");
-                }
+                // Without any thread, the member is told that nobody answers, as if the program had dropped the request.
+                dispatch::submit_urgent(mask, Box::new(call));
             }
         }));
         Ok(Ok(this))

@@ -69,8 +69,8 @@ pub(crate) fn submit(mask: Mask, job: Job) {
     }
 }
 
-/// Runs a job for which an engine thread waits. It cannot rely on the supervisor, which may need that very thread. The job is dropped if
-/// there is no thread at all.
+/// Runs a job that must not queue behind another one, such as a request's handler. If an engine thread waits for the job, the supervisor
+/// could not help either, since it may need that very thread. The job is dropped if there is no thread at all.
 pub(crate) fn submit_urgent(mask: Mask, job: Job) {
     let mut pool = lock();
     if pool.queue.len() >= pool.idle() {

@@ -47,14 +47,14 @@ class JoinOptions(TypedDict, total=False):
     on_request: RequestHandler | None
     """Answers the requests of other members (see :meth:`Topic.request`): a function that takes a :class:`Request` and returns
     bytes or a text. A coroutine function runs in the loop, in a task for each request, which is cancelled when the topic closes.
-    Any other function runs in a thread for each request. To refuse with a text, it raises :class:`RefusedError`. Any
+    Any other function runs in a thread, and holds up no other request. To refuse with a text, it raises :class:`RefusedError`. Any
     other exception refuses too, but goes only to the logger ``dtt``. The last handler that a program gives for a
     topic answers alone."""
     cancel_abandoned: bool
     """Whether the task of ``on_request`` is also cancelled when nobody waits for its answer anymore: the member has timed
     out, cancelled or gone. It needs a coroutine function. By default, a handler runs to its end."""
     thread: bool
-    """Whether ``on_request`` runs in a thread for each request even if it is a coroutine function. Each request then has
+    """Whether ``on_request`` runs in a thread even if it is a coroutine function. Each request then has
     an event loop of its own, so the handler also answers when the caller's loop is blocked or has ended. Without this
     option, the logger ``dtt`` warns once if a request has waited 5 s for that loop."""
     access_dir: str | os.PathLike[str] | None

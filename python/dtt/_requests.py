@@ -18,6 +18,7 @@ from dtt._checks import Content, is_coroutine_function
 from dtt._dtt import NodeId
 from dtt._errors import ClosedError, DttError, HandlerBusyError, RefusedError
 from dtt._watchdog import Watchdog, name_of
+from dtt._workers import Workers
 
 if TYPE_CHECKING:
     import asyncio
@@ -207,13 +208,14 @@ class _Tasks:
 def _run(
     requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop | None, watchdog: Watchdog
 ) -> None:
-    """Calls a function in a thread of its own for each request."""
+    """Calls a function for each request, in a thread that answers no other request meanwhile."""
     context = contextvars.copy_context()
+    workers = Workers("dtt-request")
     while taken := _next(requests):
         for reply, author, content in taken:
             call = functools.partial(_call, reply, handler, Request(author, content), loop, watchdog)
             try:
-                threading.Thread(target=context.copy().run, args=(call,), name="dtt-request", daemon=True).start()
+                workers.run(functools.partial(context.copy().run, call))
             except RuntimeError as error:
                 _refuse(reply, error)
                 reply.end()

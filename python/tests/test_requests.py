@@ -316,6 +316,30 @@ def test_without_a_loop_functions_and_coroutines_answer(testnet: dtt.Testnet) ->
             eventually(lambda: sum(one.name == count for one in threading.enumerate()) == 1, "its thread ends")
 
 
+def test_requests_share_threads_and_a_blocked_handler_holds_up_no_other(testnet: dtt.Testnet) -> None:
+    threads = set()
+    is_blocked, release = threading.Event(), threading.Event()
+
+    def answer(request: dtt.Request) -> bytes:
+        threads.add(threading.current_thread())
+        if request.content == b"block":
+            is_blocked.set()
+            assert release.wait(PATIENCE)
+        return request.content
+
+    with blocking.Node(testnet.node_config()) as one, blocking.Node(testnet.node_config()) as two:
+        with one.join("workers", secret="s") as hers, two.join("workers", secret="s", on_request=answer):
+            hers.joined(PATIENCE)
+            blocked = threading.Thread(target=hers.request, args=(two.id, b"block", PATIENCE))
+            blocked.start()
+            assert is_blocked.wait(PATIENCE)
+            assert [hers.request(two.id, b"next", PATIENCE) for _ in range(50)] == 50 * [b"next"]
+            release.set()
+            blocked.join()
+            assert 2 <= len(threads) < 25
+            eventually(lambda: not any(thread.is_alive() for thread in threads), "idle threads end")
+
+
 def test_a_member_that_is_killed_in_the_middle(testnet: dtt.Testnet) -> None:
     program = (
         "import sys, time, dtt\nfrom dtt import blocking\n"

@@ -85,8 +85,8 @@ impl Drop for dtt_request_handler_t {
 }
 
 /// The library calls this function for each request of another member. The request belongs to the program: answer it with
-/// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Each call has a thread of
-/// its own, so several run at once. It may block, and may call any dtt function, also those that close and free. It must not throw.
+/// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Several calls run at once,
+/// and none waits for another. It may block, and may call any dtt function, also those that close and free. It must not throw.
 pub type dtt_request_callback_t = Option<extern "C" fn(userdata: *mut c_void, request: *mut dtt_request_t)>;
 
 /// A callback that is not NULL.

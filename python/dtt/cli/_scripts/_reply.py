@@ -47,7 +47,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 class _Program:
-    """Runs a program for each request. The library calls :meth:`answer` in a thread for each."""
+    """Runs a program for each request. The library calls :meth:`answer` in several threads at once."""
 
     def __init__(self, arguments: list[str], jobs: int, timeout: float, limit: int, queues: bool = True) -> None:
         self._arguments, self._timeout, self._limit, self._queues = arguments, timeout, limit, queues
