@@ -260,6 +260,9 @@ fn a_file_that_the_senders_log_has_trimmed_leaves_the_list_and_is_reported_as_lo
         sleep(seconds(1.0)).await;
         assert!(unconfirmed(&sender).await.iter().all(|row| row.note != VIDEO));
 
+        // A keeper would still get the pieces from the memory of this run.
+        sender.exit().await;
+        let sender = start(&phone, &ticket, &format!("{OUTBOX},log.size=2MiB")).await;
         let _keeper = meet(&Machine::new(&mut world), &sender, LOG).await;
         sleep(seconds(30.0)).await;
         assert_eq!(sync_outcome(&sender).await, SyncOutcome::MessagesLost);

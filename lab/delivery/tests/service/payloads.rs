@@ -117,11 +117,12 @@ fn a_payload_arrives_although_its_author_leaves_at_once() {
     simulate(async |mut world| {
         for whole_node in [false, true] {
             let [author, readers @ ..] = world.swarm::<3>().await;
+            let subscribers = readers.each_ref().map(|reader| reader.topic.subscribe());
             author.publish(numbered(0..1, 500_000)).await;
             assert_within(millis(author.close(whole_node)).await, 0..1000);
             author.kill();
-            for reader in readers {
-                assert_eq!(receives(&mut reader.topic.subscribe(), 0..1).await.content.len(), 500_000);
+            for mut events in subscribers {
+                assert_eq!(receives(&mut events, 0..1).await.content.len(), 500_000);
             }
         }
     });
@@ -314,10 +315,11 @@ fn a_closing_author_waits_for_its_only_neighbor_however_slow_the_download_is() {
         let ([reader], mut machine) = (world.swarm().await, Machine::new(&mut world));
         machine.close_timeout = Some(seconds(200.0));
         let author = machine.start().await.meet(&reader).await;
+        let mut events = reader.topic.subscribe();
         machine.set_rate(16_000);
         author.publish(numbered(0..1, 1_000_000)).await;
         assert_within(millis(author.close(false)).await, 60_000..70_000);
         author.kill();
-        receives(&mut reader.topic.subscribe(), 0..1).await;
+        receives(&mut events, 0..1).await;
     });
 }

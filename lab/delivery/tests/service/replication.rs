@@ -157,6 +157,7 @@ fn after_a_restart_sync_is_true_if_and_only_if_the_last_message_was_confirmed() 
         phone.exit().await;
         sleep(seconds(10.0)).await;
         let other = world.peer().await.join(&ticket).await;
+        let _events = other.topic.subscribe();
         let phone = machine.meet(&other).await;
         assert_eq!(try_sync(&phone).await, Err(ErrorKind::Lost));
         let keeper = world
