@@ -12,6 +12,8 @@ use crate::base::backoff::Backoff;
 pub(super) const LEASE: Duration = Duration::from_secs(600);
 /// Smaller extensions are not passed on to the neighbors.
 pub(super) const MIN_LEASE_EXTENSION: Duration = Duration::from_secs(200);
+/// A shorter lease is not passed on. If it were shorter than a round trip, it would return after its end, and go around forever.
+pub(super) const MIN_LEASE: Duration = Duration::from_secs(30);
 /// The pause before a neighbor is asked again, at first and at most.
 pub(super) const RESUBSCRIBE_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
 /// A stable topic sends no records. The client renews or ends its subscription before this.

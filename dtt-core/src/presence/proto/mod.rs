@@ -218,7 +218,7 @@ impl Members {
             self.wanted_since = now;
             self.publish(now);
         }
-        if !self.is_quiet {
+        if !self.is_quiet && until >= now + timers::MIN_LEASE {
             self.ask_neighbors(now);
         }
     }

@@ -400,3 +400,15 @@ fn a_claim_beyond_any_signed_record_removes_nobody() {
         assert_eq!(swarm.members[&ids[3]].own, before, "it has nothing to refute");
     }
 }
+
+#[test]
+fn the_last_moments_of_a_lease_are_not_passed_on() {
+    for (lease_ms, is_passed_on) in [(0, false), (29_999, false), (30_000, true)] {
+        let key = ed25519_dalek::SigningKey::from_bytes(&[1; 32]);
+        let mut members = Members::new(crate::wire::TopicId::from_hash(&[7; 32]), key, 1);
+        let now = Duration::from_secs(1);
+        members.neighbor_up(now, [2; 32]);
+        members.begins_to_read(now, [2; 32], Duration::from_millis(lease_ms));
+        assert_eq!(matches!(members.next_output(), Some(Output::Ask(..))), is_passed_on, "{lease_ms}");
+    }
+}
