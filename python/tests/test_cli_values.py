@@ -90,6 +90,17 @@ def test_a_write_with_only_a_log_beats_such_a_value_too(shell: Shell, tmp_path: 
     assert {key: value.content for key, value in member.values(wait=False).items()} == {"valve": b"closed"}
 
 
+def test_a_write_succeeds_although_its_only_reader_closes_at_once(shell: Shell) -> None:
+    for _ in range(3):
+        reader = shell.member()
+        with reader.watch("key", PATIENCE) as values:
+            writer = shell.start("set", "key", "-m", "once", *PATIENT)
+            assert next(values).content == b"once"
+        reader.close()
+        assert ended(writer) == (0, b"", "")
+        shell.ticket = dtt.Ticket.create()
+
+
 def test_a_device_writes_a_key_outside_of_its_filters(shell: Shell, tmp_path: Path) -> None:
     keeper = shell.member(log=tmp_path / "keeper")
     keeper.set("status/7", b"old")

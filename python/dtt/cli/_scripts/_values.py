@@ -87,22 +87,30 @@ class WriteValue(_Write):
         elif not self.has_log:
             host.wait_for_neighbor(self.wait)
 
-        is_confirmed = self._write(host, other_stores)
-        if other_stores is not None:
-            is_confirmed = self._make_effective(host, other_stores, is_confirmed)
+        writing = self._begin_write(host, other_stores)
+        if other_stores is None:
+            is_confirmed = _is_confirmed(writing)
+        else:
+            # The only reader may close as soon as it has the write, so the lookup cannot wait for the confirmation.
+            lookup = self._begin_lookup(host)
+            try:
+                is_confirmed = self._make_effective(host, other_stores, _is_confirmed(writing), lookup)
+            finally:
+                lookup.cancel()
         if not is_confirmed:
             self._settle_for_log(host, console)
         if host.is_keeper:
             host.topic.flush()
 
-    def _make_effective(self, host: Host, stores: int, is_confirmed: bool) -> bool:
+    def _make_effective(self, host: Host, stores: int, is_confirmed: bool, lookup: _dtt.Call[bool]) -> bool:
         """A write loses to an unseen value from a clock that was ahead, and members confirm it all the same. So this
         writes again once the node has seen that value. Returns whether the last write is confirmed."""
         may_succeed = is_confirmed or (self.has_log and not self.stores)
         if not may_succeed or not (is_confirmed or host.topic.is_joined):
             return is_confirmed
 
-        is_fetched = _wait.block(host.track(host.topic._native.fetch_value(self.key, self.wait)))
+        # The first member may have come so late that the lookup had no time left.
+        is_fetched = _wait.block(lookup) or _wait.block(self._begin_lookup(host))
         if is_confirmed and not is_fetched:
             why = f"the key's present value cannot be looked up within {self.wait:g} s (--wait), or the table is full"
             raise Failed(NOBODY, f"written, but an earlier value may stay: {why}")
@@ -110,20 +118,26 @@ class WriteValue(_Write):
         winner = host.topic.get(self.key)
         if (None if winner is None else winner.content) == self.content:
             return is_confirmed
-        return self._write(host, stores)
+        return _is_confirmed(self._begin_write(host, stores))
 
-    def _write(self, host: Host, stores: int | None) -> bool:
-        """Returns whether the write is confirmed."""
-        try:
-            if self.content is None:
-                host.topic.delete(self.key, stores=stores, timeout=self.wait)
-            else:
-                host.topic.set(self.key, self.content, stores=stores, timeout=self.wait)
-        except dtt.UnconfirmedError:
-            return False
-        except dtt.TimeoutError as error:
-            raise Failed(NOBODY, f"{error} (--wait)") from None
-        return True
+    def _begin_write(self, host: Host, stores: int | None) -> _dtt.Call[None]:
+        if self.content is None:
+            return host.track(host.topic._native.delete_value(self.key, stores, self.wait))
+        return host.track(host.topic._native.set_value(self.key, self.content, stores, self.wait))
+
+    def _begin_lookup(self, host: Host) -> _dtt.Call[bool]:
+        return host.track(host.topic._native.fetch_value(self.key, self.wait))
+
+
+def _is_confirmed(writing: _dtt.Call[None]) -> bool:
+    """Waits for a write."""
+    try:
+        _wait.block(writing)
+    except dtt.UnconfirmedError:
+        return False
+    except dtt.TimeoutError as error:
+        raise Failed(NOBODY, f"{error} (--wait)") from None
+    return True
 
 
 @dataclass(frozen=True)
