@@ -234,7 +234,7 @@ pub enum Error {
     )]
     MessagesLost,
     /// `sync` has found a file of this node that a keeper's log is too small for. Its kind is [`ErrorKind::Lost`].
-    #[error("a file of this node is not stored: {0}; raise that limit, and send the file again")]
+    #[error("a file of this node is not stored: {0}; send the file again")]
     FileLost(String),
     /// The time allowed for `confirm` is over, and a keeper has declined the message. Its kind is [`ErrorKind::Timeout`].
     #[error("confirm did not finish within {} ms: {why}", .after.as_millis())]

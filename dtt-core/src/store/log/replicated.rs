@@ -78,8 +78,10 @@ impl LogIndex for Log {
         let Some(session) = state.held.sessions.get_mut(id) else { return };
         let before = session.annex.receipts.clone();
         update(&mut session.annex.receipts);
-        // If a receipt is lost in a crash, the member sends it again. But a program shows its progress by those of keepers, also offline.
-        if session.annex.receipts.stored != before.stored {
+        // If a receipt is lost in a crash, the member sends it again. But a program shows a file's progress by those of keepers, also
+        // offline. A flush for every other receipt would double a sensor's flushes.
+        let newly_stored = session.annex.receipts.stored.without(&before.stored);
+        if !newly_stored.within(&session.pieces(|_| true)).is_empty() {
             self.new_receipts.notify_one();
         }
         if session.annex.receipts != before {

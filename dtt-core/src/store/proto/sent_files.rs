@@ -54,8 +54,7 @@ impl SentFile {
 impl Session {
     /// This node has published a piece under this number. A journal may repeat earlier pieces.
     pub(crate) fn note_piece(&mut self, number: u64, piece: &Piece) {
-        let files = &mut self.annex.files;
-        if let Some(last) = files.last_mut() {
+        if let Some(last) = self.annex.files.last_mut() {
             if Some(number) < last.numbers.end() {
                 return;
             }
@@ -65,17 +64,33 @@ impl Session {
             }
         }
 
-        // Each commit writes the list, so the list keeps only the files that still matter.
-        let stored = &self.annex.receipts.stored;
-        let is_stored = |file: &SentFile| file.has_all_pieces() && file.numbers.without(stored).is_empty();
-        files.retain(|file| !is_stored(file) && !file.numbers.within(&self.numbers).is_empty());
-        files.push(SentFile {
+        self.forget_files(piece.file.size);
+        self.annex.files.push(SentFile {
             digest: piece.file.digest,
             size: piece.file.size,
             first_index: piece.index,
             numbers: Ranges::of(number, number + 1),
             has_met_small_keeper: false,
         });
+    }
+
+    /// Each commit writes the list, so the list keeps only the files that still matter when one of this size begins.
+    ///
+    /// A stored file may yet meet another keeper that is too small for it. A later file that is no smaller shows that too.
+    fn forget_files(&mut self, next_size: u64) {
+        let stored = &self.annex.receipts.stored;
+        let mut largest_later = next_size;
+        let mut kept = Vec::new();
+        for file in std::mem::take(&mut self.annex.files).into_iter().rev() {
+            let is_stored = file.has_all_pieces() && file.numbers.without(stored).is_empty();
+            let is_held = !file.numbers.within(&self.numbers).is_empty();
+            if is_held && (!is_stored || file.size > largest_later) {
+                largest_later = largest_later.max(file.size);
+                kept.push(file);
+            }
+        }
+        kept.reverse();
+        self.annex.files = kept;
     }
 
     /// The numbers of the pieces of the files that meet a condition.

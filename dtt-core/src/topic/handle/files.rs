@@ -163,7 +163,11 @@ impl Topic {
     pub(super) fn file_error(&self, lost: &UnansweredMessages) -> Option<Error> {
         let (keeper, log_size) = self.v2_features().ok()?.delivery.replica().small_keeper(lost)?;
         let keeper = HEXLOWER.encode(&keeper);
-        Some(Error::FileLost(format!("the keeper {keeper} cannot hold that file with a log.size of {log_size} bytes")))
+        let problem = match log_size {
+            Some(size) => format!("cannot hold that file with a log.size of {size} bytes, so raise that limit"),
+            None => "has trimmed a part of that file before its log.size was raised".to_owned(),
+        };
+        Some(Error::FileLost(format!("the keeper {keeper} {problem}")))
     }
 
     fn ensure_message_fits(&self, size: usize) -> Result<()> {

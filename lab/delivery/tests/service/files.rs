@@ -330,9 +330,8 @@ fn a_keeper_with_too_small_a_log_never_counts_and_the_file_arrives_once_that_is_
         let sender = meet(&phone, &keeper, OUTBOX).await;
         sleep(seconds(30.0)).await;
         assert_eq!(progress(&sender).await, [(VIDEO.to_owned(), video.len(), 0)]);
-        let node = sender.peer.node.clone();
-        let failure = sender.peer.run(async move { node.sync(seconds(60.0)).await }).await.unwrap_err();
-        assert!(failure.to_string().contains("log.size of 2097152 bytes"), "{failure}");
+        let failure = sync_failure(&sender).await;
+        assert!(failure.contains("log.size of 2097152 bytes"), "{failure}");
 
         // The larger log does not take back what the keeper has trimmed.
         keeper.exit().await;
@@ -345,6 +344,72 @@ fn a_keeper_with_too_small_a_log_never_counts_and_the_file_arrives_once_that_is_
         assert_eq!((sync_outcome(&sender).await, progress(&sender).await), (SyncOutcome::Complete, Vec::new()));
         sender.exit().await;
         assert!(BTreeSet::from_iter(fetch(&mut world, &keeper).await) == [video].into());
+    });
+}
+
+async fn sync_failure(member: &Member) -> String {
+    let node = member.peer.node.clone();
+    member.peer.run(async move { node.sync(seconds(60.0)).await }).await.unwrap_err().to_string()
+}
+
+#[test]
+fn a_limit_that_was_raised_meanwhile_is_not_blamed() {
+    simulate(async |mut world| {
+        let (server, phone, ticket) = (Machine::new(&mut world), Machine::new(&mut world), Ticket::random());
+        record(&phone, VIDEO, 10 * PIECE);
+        let sender = start(&phone, &ticket, OUTBOX).await;
+        send(&sender, VIDEO).await.unwrap();
+        let keeper = meet(&server, &sender, SMALL_LOG).await;
+        sleep(seconds(30.0)).await;
+
+        keeper.exit().await;
+        let _keeper = meet(&server, &sender, "log.path=/log,log.size=64MiB").await;
+        sleep(seconds(30.0)).await;
+        let failure = sync_failure(&sender).await;
+        assert!(failure.contains("before its log.size was raised"), "{failure}");
+    });
+}
+
+#[test]
+fn a_small_named_keeper_does_not_count_although_another_keeper_has_stored_the_file_before_the_next_one() {
+    simulate(async |mut world| {
+        let (server, phone, ticket) = (Machine::new(&mut world), Machine::new(&mut world), Ticket::random());
+        record(&phone, VIDEO, 10 * PIECE);
+        record(&phone, "/form", 1000);
+        let sender = start(&phone, &ticket, &format!("{OUTBOX},delivery.keepers={}", server.id())).await;
+        send(&sender, VIDEO).await.unwrap();
+        let laptop = meet(&Machine::new(&mut world), &sender, LOG).await;
+        sleep(seconds(30.0)).await;
+        assert_eq!(progress(&sender).await, []);
+        laptop.exit().await;
+        send(&sender, "/form").await.unwrap();
+
+        let _keeper = meet(&server, &sender, SMALL_LOG).await;
+        sleep(seconds(30.0)).await;
+        let failure = sync_failure(&sender).await;
+        assert!(failure.contains("log.size of 2097152 bytes"), "{failure}");
+    });
+}
+
+#[test]
+fn the_receipt_of_an_ordinary_message_costs_no_flush() {
+    simulate(async |mut world| {
+        let sensor = Machine::new(&mut world);
+        let author = start(&sensor, &Ticket::random(), OUTBOX).await;
+        let flushes_of_ten = async || {
+            let before = lock(&sensor.disk).flushes.len();
+            for _ in 0..10 {
+                post(&author, "reading").await;
+                sleep(seconds(3.0)).await;
+            }
+            lock(&sensor.disk).flushes.len() - before
+        };
+        let offline = flushes_of_ten().await;
+
+        let _keeper = meet(&Machine::new(&mut world), &author, LOG).await;
+        sleep(seconds(60.0)).await;
+        let online = flushes_of_ten().await;
+        assert!(online < offline + 5, "{online} against {offline}");
     });
 }
 

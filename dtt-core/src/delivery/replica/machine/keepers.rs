@@ -36,14 +36,21 @@ impl Replica {
         self.links.active_remote().filter(counts).filter_map(|(_, link)| link.capacity()).collect()
     }
 
-    /// A linked keeper that cannot hold a file with a piece among these messages, and that keeper's `log.size`.
-    pub(crate) fn small_keeper(&self, messages: &UnansweredMessages) -> Option<(PeerId, u64)> {
+    /// A linked keeper that has been too small for a file with a piece among these messages. It comes with its `log.size`, unless that
+    /// has been raised far enough since.
+    pub(crate) fn small_keeper(&self, messages: &UnansweredMessages) -> Option<(PeerId, Option<u64>)> {
         let is_small = |link: &Link| {
             let mut acks = messages.iter().filter_map(|(id, numbers)| Some((link.ack(id)?, numbers)));
             acks.any(|(ack, numbers)| !ack.unheld_pieces.within(numbers).is_empty())
         };
         let (keeper, link) = self.links.active_remote().find(|(_, link)| is_small(link))?;
-        Some((*keeper, link.capacity()?.log_size))
+
+        let log_size = link.capacity()?.log_size;
+        let is_still_small = messages.iter().any(|(id, numbers)| {
+            let pieces = self.index.store.logged(id, |it| it.pieces(|file| file.needed_log_size() > log_size));
+            !pieces.within(numbers).is_empty()
+        });
+        Some((*keeper, is_still_small.then_some(log_size)))
     }
 
     /// Brings discovery's list of the other keepers up to date. Returns whether it has changed.
