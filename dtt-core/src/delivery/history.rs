@@ -58,6 +58,10 @@ impl HistoryLog for Arc<Log> {
         self.index(|held| held.contains(id, number))
     }
 
+    fn size(&self) -> usize {
+        usize::try_from(self.size).unwrap_or(usize::MAX)
+    }
+
     fn free_bytes(&self) -> usize {
         let health = self.health();
         let free = if health.is_failing { 0 } else { self.size.saturating_sub(health.bytes) };

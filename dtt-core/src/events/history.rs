@@ -40,6 +40,9 @@ const QUICK_BATCH: Duration = Duration::from_millis(500);
 pub(crate) trait HistoryLog: Debug + Send + Sync {
     fn holds(&self, id: &SessionId, number: u64) -> bool;
 
+    /// The `log.size` in force, which may be a saved one.
+    fn size(&self) -> usize;
+
     /// By how many bytes the log can grow before it trims. Zero while its disk fails.
     fn free_bytes(&self) -> usize;
 
@@ -61,8 +64,6 @@ pub(super) struct Queued {
 pub(crate) struct HistoryLimits {
     /// It leaves room for the new messages that have waited behind the history, and are released at once.
     max_bytes: usize,
-    /// The free bytes of the log at which the fetch begins to wait for the reader.
-    log_reserve: usize,
     /// Set if the topic has a log. It is notified when a queue needs messages from there.
     pub(super) needs_load: Option<Arc<Notify>>,
     /// Set once that log is open.
@@ -77,10 +78,15 @@ impl HistoryLimits {
         let max_bytes = delivery.max_payload().saturating_mul(64).saturating_add(2 * READ_AHEAD);
         (wants_history && protocol == Protocol::V2).then(|| Self {
             max_bytes,
-            log_reserve: (config.log().size() / RESERVED_SHARE).min(max_bytes / 2),
             needs_load: config.log().path().is_some().then(Arc::default),
             log: Arc::default(),
         })
+    }
+
+    /// The free bytes of the log at which the fetch begins to wait for the reader.
+    fn log_reserve(&self) -> usize {
+        let log_size = self.log.get().map_or(0, |log| log.size());
+        (log_size / RESERVED_SHARE).min(self.max_bytes / 2)
     }
 }
 
@@ -256,7 +262,7 @@ impl History {
         let Some(log) = self.limits.log.get() else { return 0 };
         let unread = u32::try_from(queued.events as u64 + self.deferred_events()).unwrap_or(u32::MAX);
         let may_expire = self.oldest_sent_at.is_some_and(|at| log.time_to_expiry(at) <= STALL_TIMEOUT * unread);
-        if may_expire { 0 } else { log.free_bytes().saturating_sub(self.limits.log_reserve) }
+        if may_expire { 0 } else { log.free_bytes().saturating_sub(self.limits.log_reserve()) }
     }
 
     /// Whether a steady reader's messages have to leave the log, which is about to trim them.
@@ -265,7 +271,8 @@ impl History {
     fn is_log_overflowing(&self, queued: Queued) -> bool {
         let is_steady = queued.is_claimed && !self.is_resting;
         let has_memory = queued.bytes + self.deferred_bytes < self.limits.max_bytes / 2;
-        let is_nearly_full = || self.limits.log.get().is_some_and(|log| log.free_bytes() < self.limits.log_reserve / 2);
+        let is_nearly_full =
+            || self.limits.log.get().is_some_and(|log| log.free_bytes() < self.limits.log_reserve() / 2);
         self.logged_runs > 0 && is_steady && has_memory && is_nearly_full()
     }
 

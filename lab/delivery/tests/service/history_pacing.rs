@@ -281,6 +281,18 @@ fn a_log_with_free_space_fills_without_waiting_for_a_slow_reader() {
     });
 }
 
+/// A saved limit, like this default, is not in the program's options.
+#[test]
+fn the_reserve_follows_the_size_that_is_in_force() {
+    simulate(async |mut world| {
+        let keeper = keeper_of(&mut world, 100, 200_000).await;
+        let peer = world.peer().await;
+        peer.process.set_default_log_limits(Some(32 << 20), None);
+        let reader = peer.meet_with(&keeper, with_options(WITH_LOG)).await;
+        outrun_by(async { assert!(sync(&reader).await) }, &mut reader.topic.subscribe()).await;
+    });
+}
+
 #[test]
 fn a_steady_reader_gets_a_history_that_outgrows_the_free_space_of_its_log() {
     simulate(async |mut world| {
