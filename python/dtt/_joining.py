@@ -47,9 +47,9 @@ class JoinOptions(TypedDict, total=False):
     on_request: RequestHandler | None
     """Answers the requests of other members (see :meth:`Topic.request`): a function that takes a :class:`Request` and returns
     bytes or a text. A coroutine function runs in the loop, in a task for each request, which is cancelled when the topic closes.
-    Any other function runs in a thread, and holds up no other request. To refuse with a text, it raises :class:`RefusedError`. Any
-    other exception refuses too, but goes only to the logger ``dtt``. The last handler that a program gives for a
-    topic answers alone."""
+    Any other function runs in a thread, and holds up no other request. To refuse with a text, it raises
+    :class:`RefusedError`. Any other exception refuses too, but goes only to the logger ``dtt``. The last handler that a
+    program gives for a topic answers alone."""
     cancel_abandoned: bool
     """Whether the task of ``on_request`` is also cancelled when nobody waits for its answer anymore: the member has timed
     out, cancelled or gone. It needs a coroutine function. By default, a handler runs to its end."""
