@@ -106,6 +106,14 @@ static int changed(void) {
     return 1;
 }
 
+/* A member without a log confirms only once its program has read. */
+static int far_reads(void) {
+    dtt_events_t *queue = NULL;
+    if (dtt_topic_subscribe(far, &queue, &error) != DTT_OK) return 0;
+    dtt_events_free(queue);
+    return 1;
+}
+
 static int destroyed_unacknowledged(void) {
     dtt_topic_t *alone = NULL;
     if (dtt_node_join(node, bytes("alone"), 5, bytes("secret"), 6, NULL, &alone, &error) != DTT_OK) return 0;
@@ -158,6 +166,7 @@ static int destroyed_unacknowledged(void) {
     CALL(dtt_ticket_public_topic, !dtt_ticket_public_topic(bytes("stack"), 5, &text, &error))                          \
     CALL(second_node, (other = spawn_on(testnet)) != NULL)                                                             \
     CALL(dtt_node_join_ticket, !dtt_node_join_ticket(other, ticket, NULL, &far, &error))                               \
+    CALL(a_reader, far_reads())                                                                                        \
     CALL(dtt_topic_wait_joined, !dtt_topic_wait_joined(topic, JOIN_MS, &error))                                        \
     CALL(dtt_topic_subscribe, !dtt_topic_subscribe(topic, &events, &error))                                            \
     CALL(dtt_events_fd, !dtt_events_fd(events, &number, &error))                                                       \
