@@ -12,7 +12,7 @@ use std::{
 use dtt_core::{EndpointAddr, EndpointId, Protocol, Topic, parse};
 use dtt_embed::{
     Listeners,
-    call::{try_now, use_topic_while_pending},
+    call::{spawn, try_now, use_topic_while_pending},
     ending, exit,
     holders::TopicUse,
     log,
@@ -70,15 +70,14 @@ impl dtt_topic_t {
         call::run((self.topic.instance(), arguments), || run(topic)).inspect_err(|fault| self.note_pending(fault))
     }
 
-    /// Like [`Self::run`], for a call that takes its place among the topic's writes or commits. It begins on this thread, since most writes
-    /// are done at once.
+    /// Like [`Self::run`], for a call that takes its place among the topic's writes or commits.
     pub(super) fn run_in_order<F: Future<Output = dtt_core::Result<()>> + Send + 'static>(
         &self,
         arguments: impl Hash,
         begin: impl FnOnce(&Topic) -> F,
     ) -> Outcome {
         let begin = || Box::pin(begin(&self.topic));
-        outcome(try_now((self.topic.instance(), arguments), begin)).inspect_err(|fault| self.note_pending(fault))
+        outcome(spawn((self.topic.instance(), arguments), begin)).inspect_err(|fault| self.note_pending(fault))
     }
 
     /// Sends a message after all earlier ones. It begins on this thread, since another one would cost more than most messages do.
