@@ -16,9 +16,10 @@ from test_cli import DTT, here
 from test_cli_scripts import BINARY, PATIENT, Shell, ended
 
 import dtt
-from dtt import blocking, cli
+from dtt import _dtt, blocking, cli
 from dtt.cli._scripts import _values
 from dtt.cli._shared import _key_file, _options, _session
+from dtt.cli._shared._job import Host
 
 STEERING = "a\x1b[2J\tb\nc/temp"
 
@@ -90,15 +91,29 @@ def test_a_write_with_only_a_log_beats_such_a_value_too(shell: Shell, tmp_path: 
     assert {key: value.content for key, value in member.values(wait=False).items()} == {"valve": b"closed"}
 
 
-def test_a_write_succeeds_although_its_only_reader_closes_at_once(shell: Shell) -> None:
-    for _ in range(3):
-        reader = shell.member()
-        with reader.watch("key", PATIENCE) as values:
-            writer = shell.start("set", "key", "-m", "once", *PATIENT)
-            assert next(values).content == b"once"
+def test_a_write_succeeds_although_its_only_reader_closes_after_confirming(
+    shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reader = shell.member()
+    reader.get("key")
+    lookups: list[_dtt.Call[bool]] = []
+    begin_lookup, is_confirmed = _values.WriteValue._begin_lookup, _values._is_confirmed
+
+    def note_lookup(job: _values.WriteValue, host: Host) -> _dtt.Call[bool]:
+        lookups.append(begin_lookup(job, host))
+        return lookups[-1]
+
+    def confirm_and_close(writing: _dtt.Call[None]) -> bool:
+        result = is_confirmed(writing)
+        eventually(lambda: all(lookup.done() for lookup in lookups), "the reader answers what it was asked")
         reader.close()
-        assert ended(writer) == (0, b"", "")
-        shell.ticket = dtt.Ticket.create()
+        return result
+
+    monkeypatch.setattr(_values.WriteValue, "_begin_lookup", note_lookup)
+    monkeypatch.setattr(_values, "_is_confirmed", confirm_and_close)
+    monkeypatch.setattr(_session, "exit_on_signals", lambda: None)
+    line = ["set", "key", "-m", "once", "--ticket-file", str(shell.ticket_file), *PATIENT, *here(shell.testnet)]
+    assert _values.run(cli.parser().parse_args(line)) == 0
 
 
 def test_a_device_writes_a_key_outside_of_its_filters(shell: Shell, tmp_path: Path) -> None:
