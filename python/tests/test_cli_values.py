@@ -91,6 +91,7 @@ def test_a_write_with_only_a_log_beats_such_a_value_too(shell: Shell, tmp_path: 
     assert {key: value.content for key, value in member.values(wait=False).items()} == {"valve": b"closed"}
 
 
+@one_way("the command runs in the process of the tests")
 def test_a_write_succeeds_although_its_only_reader_closes_after_confirming(
     shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
