@@ -125,7 +125,10 @@ pin! {
 
     a_reader_resumes_after_its_commit_through_kills_power_cuts_and_restores: [29363],
         "Commits Kill PowerCut Restore",
-        CommitSavesNothing => "was committed, and comes again",
+        CommitSavesNothing => "was committed, and comes again";
+
+    a_slow_reader_has_to_get_what_it_had_not_read_at_a_kill: [45303],
+        "Commits Kill SlowReader",
         ReaderStartsAtEnd => "its reader never gets it";
 
     a_log_keeps_a_confirmed_backlog_its_only_copies_and_what_its_saved_limits_keep: [20107, 20370, 20029],

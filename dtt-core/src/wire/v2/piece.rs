@@ -127,7 +127,7 @@ impl Piece {
 
 #[cfg(test)]
 mod tests {
-    use data_encoding::HEXLOWER;
+    use data_encoding::HEXUPPER;
 
     use super::*;
 
@@ -149,7 +149,7 @@ mod tests {
         let page = include_str!("../../../../spec/file-pieces.md");
         let example = page.split("```text\n").nth(1).unwrap().split("```").next().unwrap();
         let specified: String = example.lines().filter_map(|line| line.split(' ').next()).collect();
-        assert_eq!(HEXLOWER.encode(&piece.to_bytes()), specified);
+        assert_eq!(HEXUPPER.encode(&piece.to_bytes()), specified);
         assert_eq!(Piece::from_bytes(&piece.to_bytes()), Ok(piece));
     }
 
