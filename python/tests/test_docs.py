@@ -11,7 +11,6 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 from conftest import PATIENCE
@@ -98,7 +97,6 @@ def test_ctrl_c_ends_the_first_program_without_a_traceback(testnet: dtt.Testnet,
 
 def test_no_program_joins_the_public_network_with_a_fixed_secret() -> None:
     pages = [*DOCUMENTS, *SELF_CONTAINED, "docs/guides/applications.md"]
-    pages.remove("docs/guides/offline.md")
     examples = [(path.name, path.read_text()) for path in ROOT.glob("examples/python/*.py")]
     assert [name for name, source in blocks(pages) + examples if re.search(r'secret=b?"', source)] == []
 
@@ -170,13 +168,6 @@ def test_a_program_prints_what_the_page_says(name: str, source: str) -> None:
     assert says, name
     printed = [line for line in result.stdout.splitlines() if line in says]
     assert (result.returncode, printed, unannounced(result.stderr, source)) == (0, says, ""), result.stdout
-
-
-def test_the_test_on_the_page_about_testing_passes() -> None:
-    """Its program only defines a test, which running the file does not call."""
-    names: dict[str, Any] = {}
-    exec(dict(blocks())["docs/guides/offline.md 1"], names)
-    names["test_two_of_them_meet"]()
 
 
 def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Testnet) -> None:
