@@ -201,7 +201,7 @@ soak: ## Soak tests: minutes of fuzzing and random C calls, a thousand cycles, t
 
 NAME = rivals
 
-bench: ## One benchmark: NAME=rivals (root, 50 min), local, weak, values, fleet, mqtt, backup, sessions, web or size. NAME=help describes them
+bench: ## One benchmark: NAME=rivals (root, 50 min), breadth, local, weak, values, fleet, mqtt, backup, sessions, web or size. NAME=help describes them
 	@PROFILE="$(PROFILE)" tools/lab/bench $(NAME)
 
 ##@ Packages
