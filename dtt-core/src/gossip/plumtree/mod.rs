@@ -283,6 +283,13 @@ impl<P: Copy + Eq> Plumtree<P> {
         let payload = whole.len() - gossip.content.len();
         let mut tree = tree_of(&mut self.trees, &gossip.content).map(|(_, tree)| tree);
 
+        // The eager neighbors may all have gone. If the author only announced its message, it could close before a graft comes.
+        if let Some(tree) = tree.as_mut().filter(|_| from.is_none())
+            && self.neighbors.iter().all(|neighbor| tree.lazy & neighbor.bit != 0)
+        {
+            tree.lazy = 0;
+        }
+
         for neighbor in self.neighbors.iter_mut().filter(|neighbor| Some(neighbor.peer) != from) {
             let (is_lazy, pushes) = match (&mut tree, neighbor.max_push) {
                 (Some(tree), Some(max_push)) => {

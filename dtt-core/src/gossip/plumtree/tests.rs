@@ -157,6 +157,17 @@ fn trees_heal_when_links_are_lost() {
     assert_eq!(world.count(|it| matches!(it, Message::Gossip(_))), 12 * 11);
 }
 
+#[test]
+fn an_author_whose_eager_neighbors_have_gone_sends_its_message_whole() {
+    let mut world = World::new(&[true, true], &[(0, 1)]);
+    world.publish(0, content(0, 0, 0));
+    world.step(0, |node, now, out| node.receive(now, 1, Message::PruneAuthor([0; 8]), out));
+
+    world.sent.clear();
+    world.publish(0, content(0, 1, 0));
+    assert_eq!(world.count(|message| matches!(message, Message::Gossip(_))), 1);
+}
+
 /// The author reaches a chain of members through a hub, which fails unnoticed. All links of the chain are lazy. Messages that
 /// follow each other within the time of a graft may still wait for several.
 #[test]
