@@ -198,8 +198,7 @@ impl Commands {
         let reach = async {
             for _ in 0..2 {
                 control.peers.clear_backoff(&member);
-                let locate =
-                    async { self.presence.locate(&member).await.map(|address| self.gossip.may_be_at(member, address)) };
+                let locate = self.presence.prepare_dial(&self.gossip, member);
                 if Box::pin(connect(&control.peers, member, &control.auth, locate)).await.is_some()
                     && self.exchange.ask(member, &Request::Compare(state.digest())).await.is_ok()
                 {

@@ -5,7 +5,26 @@ use std::time::Duration;
 /// A round trip that exceeds the least one by less than this shows no queue. It covers a delayed acknowledgment, and a radio's jitter.
 const JITTER: Duration = Duration::from_millis(100);
 /// A round trip shows a queue if it exceeds twice the least one by this. One lost packet alone costs less.
-const LONG_QUEUE: Duration = Duration::from_millis(250);
+pub(crate) const LONG_QUEUE: Duration = Duration::from_millis(250);
+
+/// A link or a peer that carries less is *slow*. A new connection would occupy such a link for more than a fifth of a second.
+pub(crate) const SLOW_BYTES_PER_SECOND: u64 = 100_000;
+
+/// How long so many bytes take at the rate that separates slow from fast.
+pub(crate) fn slow_time(bytes: usize) -> Duration {
+    Duration::from_micros(bytes as u64 * 1_000_000 / SLOW_BYTES_PER_SECOND)
+}
+
+/// What a node knows of its own link. A link that has not been measured is neither weak nor fast.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct LinkState {
+    /// It has stayed congested at a slow rate, and has not been fast since.
+    pub(crate) is_weak: bool,
+    /// A burst has shown lately that it is not slow.
+    pub(crate) is_fast: bool,
+    /// Packets wait in a queue now, which may be on this link.
+    pub(crate) is_full: bool,
+}
 
 /// The round trips of the path on which a connection sends.
 #[derive(Debug, Clone, Copy, Default)]

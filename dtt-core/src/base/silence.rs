@@ -5,9 +5,33 @@ use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 use super::time::{Elapsed, timeout};
 
 /// Fewer bytes within a timeout count as silence. That bounds how long a peer that trickles bytes can hold anything.
-pub(crate) const MIN_PROGRESS: u64 = 1000;
+const MIN_PROGRESS: u64 = 1000;
 
-/// Runs `work` until the count of `bytes` has grown by less than [`MIN_PROGRESS`] within `limit`.
+/// The engine's one test for silence: whether a count of bytes has grown enough since `before`.
+pub(crate) fn is_progress(before: u64, count: u64) -> bool {
+    count >= before + MIN_PROGRESS
+}
+
+/// Follows a count of bytes, for a caller that cannot wait in [`unless_silent`].
+#[derive(Debug, Default)]
+pub(crate) struct ByteProgress(u64);
+
+impl ByteProgress {
+    /// Whether the count has made progress since it last did, or since [`ByteProgress::restart`].
+    pub(crate) fn advances(&mut self, count: u64) -> bool {
+        let advances = is_progress(self.0, count);
+        if advances {
+            self.0 = count;
+        }
+        advances
+    }
+
+    pub(crate) fn restart(&mut self, count: u64) {
+        self.0 = count;
+    }
+}
+
+/// Runs `work` until the count of `bytes` has made no progress within `limit`.
 pub(crate) async fn unless_silent<T>(
     limit: Duration,
     bytes: impl Fn() -> u64,
@@ -22,7 +46,7 @@ pub(crate) async fn unless_silent<T>(
     loop {
         let before = bytes();
         let result = timeout(limit, &mut work).await;
-        if result.is_ok() || bytes() < before + MIN_PROGRESS {
+        if result.is_ok() || !is_progress(before, bytes()) {
             return result;
         }
     }

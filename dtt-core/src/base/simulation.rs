@@ -40,6 +40,8 @@ pub trait Host: Debug + Send + Sync {
     fn outside(&self) -> Option<(IpAddr, bool)>;
     /// Sets or removes the member through which packets to a peer are tunneled.
     fn set_forwarder(&self, peer: EndpointId, forwarder: Option<EndpointId>);
+    /// A peer's dial gets no answer while `admits` returns false.
+    fn filter_dials(&self, admits: Box<dyn Fn() -> bool + Send + Sync>);
     /// The next connection that a peer has dialed.
     fn accept(&self) -> BoxFuture<'static, Option<Connection>>;
     /// Closes all connections, and accepts no more.

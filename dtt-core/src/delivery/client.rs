@@ -11,7 +11,6 @@ use iroh::EndpointId;
 use tokio::sync::mpsc;
 
 use super::{
-    bandwidth,
     gate::Gate,
     history,
     payloads::inline::{self, Transfer},
@@ -26,7 +25,7 @@ use crate::{
         ids::SessionId,
         probe,
         ranges::Ranges,
-        silence::{MIN_PROGRESS, unless_silent},
+        silence::{is_progress, unless_silent},
         time::{Elapsed, Instant, sleep, timeout, timeout_at},
     },
     config::MAX_PAYLOAD,
@@ -153,8 +152,9 @@ impl Client {
     }
 
     pub(super) async fn send_burst(self) {
-        let is_fast = bandwidth::is_fast(&self.control, self.peer).await;
-        self.delivery.update(|replica| replica.note_burst(is_fast));
+        self.control.test_link(self.peer).await;
+        let own_link = self.control.peers.own_link().state();
+        self.delivery.update(|replica| replica.set_own_link(own_link));
     }
 
     /// The watch of the peer takes the connection, and reports a failure.
@@ -248,7 +248,7 @@ impl Client {
             let before = self.received.get();
             let repair_time = timers::PIECE_TIMEOUT.min(delays.latest * REPAIR_ROUND_TRIPS);
             let result = timeout(repair_time, &mut frame).await;
-            if result.is_ok() || self.received.get() < before + MIN_PROGRESS {
+            if result.is_ok() || !is_progress(before, self.received.get()) {
                 return result;
             }
         }

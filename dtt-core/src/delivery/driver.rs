@@ -204,7 +204,10 @@ impl DeliveryDriver {
 
         let paths = self.measure_paths(received);
 
+        let own_link = self.control.peers.own_link().state();
+
         self.apply(|replica| {
+            replica.set_own_link(own_link);
             if has_enough_history {
                 replica.note_enough_history();
             }

@@ -5,8 +5,6 @@
 //! `server` are the two ends of its control requests, and whatever comes in passes `gate`.
 
 #[cfg(feature = "net")]
-mod bandwidth;
-#[cfg(feature = "net")]
 mod batching;
 #[cfg(feature = "net")]
 mod calls;

@@ -4,11 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use iroh::EndpointId;
 
-use super::timers::PROBE_INTERVAL;
+use super::timers::{MAX_TRANSFER_WAIT, PROBE_INTERVAL};
 use crate::{
     base::{
+        congestion::Congestion,
         overload::stretch,
-        silence::MIN_PROGRESS,
+        silence::ByteProgress,
         time::{Instant, sleep_until},
     },
     peers::{Peers, StreamError},
@@ -24,12 +25,24 @@ pub(crate) struct ResponseTimer<'a> {
     waiting: Option<(Instant, Instant)>,
     /// The bytes of the response, and their count when they last renewed the limit.
     received: Arc<Counter>,
-    counted: u64,
+    counted: ByteProgress,
+    /// The same for all bytes of the connection, and when the present wait began.
+    carried: ByteProgress,
+    began: Instant,
 }
 
 impl<'a> ResponseTimer<'a> {
     pub(crate) fn new(peers: &'a Peers, peer: EndpointId, limit: Duration) -> Self {
-        Self { peers, peer, limit, waiting: None, received: Arc::default(), counted: 0 }
+        Self {
+            peers,
+            peer,
+            limit,
+            waiting: None,
+            received: Arc::default(),
+            counted: ByteProgress::default(),
+            carried: ByteProgress::default(),
+            began: Instant::now(),
+        }
     }
 
     /// The counter for the response's bytes. On a slow link, one frame can take longer than the limit.
@@ -40,7 +53,7 @@ impl<'a> ResponseTimer<'a> {
     /// A frame has come.
     pub(crate) fn reset(&mut self) {
         self.waiting = None;
-        self.counted = self.received.get();
+        self.counted.restart(self.received.get());
     }
 
     /// Has the failure detector probe the peer, and returns when the peer has been silent for too long. Cancel-safe.
@@ -50,12 +63,16 @@ impl<'a> ResponseTimer<'a> {
             return std::future::pending().await;
         }
         let now = Instant::now();
+        if self.waiting.is_none() {
+            self.began = now;
+        }
         let (since, probe_at) = self.waiting.get_or_insert((now, now + PROBE_INTERVAL));
         loop {
             sleep_until(*probe_at).await;
             *since = Instant::now().min(*since + stretch(PROBE_INTERVAL, probe_at.elapsed()));
-            if self.received.get() >= self.counted + MIN_PROGRESS {
-                self.counted = self.received.get();
+            // On a congested path, the request or its response may be waiting behind the other streams.
+            let is_busy = congested_bytes(self.peers, &self.peer).is_some_and(|bytes| self.carried.advances(bytes));
+            if self.counted.advances(self.received.get()) || (is_busy && self.began.elapsed() < MAX_TRANSFER_WAIT) {
                 *since = Instant::now();
             }
             if since.elapsed() >= self.limit {
@@ -65,4 +82,11 @@ impl<'a> ResponseTimer<'a> {
             *probe_at = Instant::now() + PROBE_INTERVAL;
         }
     }
+}
+
+/// The bytes that have come from a peer, if the path to that peer is congested.
+fn congested_bytes(peers: &Peers, peer: &EndpointId) -> Option<u64> {
+    let connection = peers.connection_to(peer)?.connection;
+    let is_congested = connection.delays()?.congestion() == Congestion::Congested;
+    is_congested.then(|| connection.counters().received_bytes)
 }

@@ -38,6 +38,10 @@ pub(crate) const URGENT_LINK_BACKOFF: Duration = Duration::from_secs(2);
 pub(crate) const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A keeper's advertisement expires after this time. It is renewed after half of it.
 pub(crate) const ADVERTISEMENT_LIFETIME: Duration = Duration::from_secs(86400);
+/// A keeper advertises itself so long after it has fetched an older message, so that one advertisement covers a series of them.
+pub(crate) const ADVERTISEMENT_DELAY: Duration = Duration::from_secs(1);
+/// How long an answer waits for a keeper that seems to be gone.
+pub(crate) const SUSPECT_WAIT: Duration = Duration::from_secs(1);
 /// A member marks the same keeper as suspected at most once in this time.
 pub(crate) const SUSPICION_INTERVAL: Duration = Duration::from_secs(600);
 /// The index drops no session that was active within this time, short of its hard limit. It exceeds the tolerance of clocks.
@@ -58,8 +62,10 @@ pub(crate) const MAX_TICK_DELAY: Duration = Duration::from_secs(1);
 pub(crate) const REORDER_WAIT: Duration = Duration::from_millis(300);
 /// The same while gossip is bringing the session in order. On a congested link, Haves overtake it.
 pub(crate) const GOSSIP_GRACE: Duration = Duration::from_secs(2);
-/// If no link offers a message for so long, its author and the keepers are asked.
+/// If the neighbors bring nothing of what a gap, a download or a call needs for so long, distant members are asked.
 pub(crate) const FAR_WAIT: Duration = Duration::from_secs(1);
+/// How often an open gap or call is looked at again. It is less than [`LINK_LINGER`].
+pub(crate) const REVISIT_INTERVAL: Duration = Duration::from_secs(1);
 /// After a pause all neighbors may be gone, so gaps wait this long for a new one.
 pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(30);
 /// How long a newcomer holds messages back for what was published just before it joined.
@@ -90,10 +96,12 @@ pub(crate) const BACKLOG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A path counts as congested for so long after it has last shown a queue.
 pub(crate) const CONGESTION_MEMORY: Duration = Duration::from_secs(4);
-/// A link is fast if a burst takes less than this beside the round trip. That is about 100 kB a second.
-pub(crate) const BURST_TIME: Duration = Duration::from_millis(110);
-/// How long that result counts. A slow burst is repeated after [`CONGESTION_MEMORY`].
-pub(crate) const FAST_LINK_MEMORY: Duration = Duration::from_secs(60);
+/// If the one request on a congested path is silent for so long, the other providers are asked too.
+pub(crate) const CONGESTED_STALL: Duration = Duration::from_secs(4);
+/// A younger connection may cross a weak link that has shown no queue yet.
+pub(crate) const NEW_CONNECTION_AGE: Duration = Duration::from_secs(4);
+/// A message counts as being on its way for at most so long after its last route. A weak author needs less to replace a dead neighbor.
+pub(crate) const MAX_ROUTE_GRACE: Duration = Duration::from_secs(15);
 /// However busy the link is, a message or a piece is waited for this long at most. A peer that trickles bytes can hold up no more.
 pub(crate) const MAX_TRANSFER_WAIT: Duration = Duration::from_secs(900);
 

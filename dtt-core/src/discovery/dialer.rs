@@ -140,6 +140,8 @@ impl Dialer {
         let refusals = sender.refusals();
 
         let mut table = context.known_peers.table();
+        table.is_weak = context.connector.as_ref().is_some_and(|it| it.peers().own_link().is_weak());
+        table.weak_peers = sender.weak_peers();
         table.set_nearby(nearby.unwrap_or_default());
         for supplier in suppliers.unwrap_or_default() {
             table.add_supplier(supplier);
@@ -194,6 +196,8 @@ async fn make_attempt(discovery: Arc<Discovery>, permits: Arc<Semaphore>, attemp
         addresses.may_be_at(attempt.address.clone());
     }
     connector.peers().due(id).await;
+    // An attempt that waits for its turn must not keep the permit from the peer whose turn it is.
+    connector.peers().turn(id).await;
     let _permit = permits.acquire().await;
 
     probe::reached(if attempt.need.is_contact() { "contact_dialed" } else { "peer_dialed" });
@@ -262,9 +266,10 @@ async fn dial(discovery: &Discovery, peer: EndpointAddr, found_by: FoundBy) -> b
         addresses.may_be_at(peer);
     }
 
-    let connects = timeout_in_steps(timers::CACHED_PEER_DIAL_TIMEOUT, connector.peers().dial(id, DialPriority::Cached))
-        .await
-        == Ok(true);
+    let peers = connector.peers();
+    peers.turn(id).await;
+    let limit = peers.own_link().patience(timers::CACHED_PEER_DIAL_TIMEOUT);
+    let connects = timeout_in_steps(limit, peers.dial(id, DialPriority::Cached)).await == Ok(true);
     if found_by == FoundBy::Lan {
         discovery.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }

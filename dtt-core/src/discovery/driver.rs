@@ -10,6 +10,7 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     announce::StoreJob,
@@ -64,6 +65,8 @@ pub(crate) struct DiscoveryDriver {
     store: OptionFuture<BoxFuture<'static, (u64, bool)>>,
     /// Work in the background. It may find that a peer cannot be reached.
     joins: FuturesUnordered<BoxFuture<'static, Option<EndpointId>>>,
+    /// Ends the dials of the joins so far, if this node has a neighbor and its link has no room for more.
+    open_joins: CancellationToken,
     dialer: Dialer,
     /// Dials of members on the local network.
     nearby: OptionFuture<BoxFuture<'static, ()>>,
@@ -105,6 +108,7 @@ impl DiscoveryDriver {
             lookups: SelectAll::new(),
             store: None.into(),
             joins: FuturesUnordered::new(),
+            open_joins: CancellationToken::new(),
             budget: TokenBucket::new(HASHES_PER_SECOND, HASH_BURST, Instant::now()),
         }
     }
@@ -151,6 +155,7 @@ impl DiscoveryDriver {
             () = poll_fn(|cx| self.steps.poll(cx)), if !self.tracker.is_paused() => {}
             () = &mut self.timer, if !self.tracker.is_paused() => {
                 self.read_epoch();
+                self.read_own_link();
                 self.tracker.handle_timeout(self.now());
             }
         }
@@ -249,6 +254,7 @@ impl DiscoveryDriver {
             self.discovery.joins.neighbor_up(peer);
             self.read_epoch();
             self.tracker.add_neighbor(self.now(), *peer.as_bytes(), kind);
+            self.read_own_link();
         } else {
             self.input(Input::NeighborDown(*peer.as_bytes()));
             if !self.tracker.is_joined() {
@@ -284,8 +290,20 @@ impl DiscoveryDriver {
     fn input(&mut self, input: Input) {
         if !matches!(input, Input::Received(_) | Input::Sent(_) | Input::Missed) {
             self.read_epoch();
+            self.read_own_link();
         }
         self.tracker.handle(self.now(), input);
+    }
+
+    fn read_own_link(&mut self) {
+        let Some(connector) = &self.discovery.context.connector else { return };
+        let link = connector.peers().own_link().state();
+        let has_anchor = link.is_weak && self.discovery.membership.sender().is_ok_and(|sender| sender.has_anchor());
+        let spares_link = has_anchor || link.is_full;
+        self.tracker.set_own_link(link.is_weak, spares_link);
+        if spares_link && self.tracker.is_joined() {
+            std::mem::take(&mut self.open_joins).cancel();
+        }
     }
 
     fn read_epoch(&mut self) {
@@ -523,7 +541,7 @@ impl DiscoveryDriver {
 
         for peer in &peers {
             if let Some(rest) = self.discovery.supervise(*peer, reason == JoinReason::Bootstrap) {
-                self.in_background(rest);
+                self.in_background(self.open_joins.clone().run_until_cancelled_owned(rest).map(drop));
             }
         }
 
@@ -546,7 +564,8 @@ impl DiscoveryDriver {
         let Some(connector) = &self.discovery.context.connector else { return };
         for peer in peers.iter().copied() {
             let dial = connector.peers().dial(peer, DialPriority::Waiting);
-            self.joins.push(async move { (!dial.await).then_some(peer) }.boxed());
+            let dial = self.open_joins.clone().run_until_cancelled_owned(dial);
+            self.joins.push(async move { (dial.await == Some(false)).then_some(peer) }.boxed());
         }
     }
 }

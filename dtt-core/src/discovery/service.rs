@@ -172,6 +172,7 @@ impl Discovery {
         Some(async move {
             let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
             let acknowledged = connector.peers().acknowledged(&peer);
+            let was_connected = connector.is_connected(&peer);
             let mut established = connector.wait(peer).await;
             if !is_done() && !connector.is_connected(&peer) {
                 asked.discovery.search.set_outcome(&peer, Outcome::NotReached);
@@ -194,8 +195,8 @@ impl Discovery {
             }
 
             // Such a peer is slow or has refused the join. Another handshake would only add to its work.
-            let is_alive = !asked.discovery.context.keys.has_foreign_peers()
-                && connector.peers().acknowledged(&peer) > acknowledged;
+            let has_answered = !was_connected || connector.peers().acknowledged(&peer) > acknowledged;
+            let is_alive = !asked.discovery.context.keys.has_foreign_peers() && has_answered;
             if !is_alive && !connector.prepare(peer, established).await {
                 return;
             }

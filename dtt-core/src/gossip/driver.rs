@@ -15,6 +15,7 @@ mod broadcasting;
 mod epochs;
 mod eviction;
 mod leaving;
+mod weak_link;
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -134,6 +135,8 @@ pub(super) struct GossipDriver {
     is_stall_check_scheduled: bool,
     /// Peers whose addresses HyParView holds, with the address hints that may be republished for them.
     known_peers: LruCache<EndpointId, Vec<AddressHint>>,
+    /// A test of this node's own link that is under way.
+    link_test: Option<BoxFuture<'static, ()>>,
     closing: BoxFuture<'static, ()>,
     /// Set on leaving: the deadline for draining the links.
     leaving: Option<Timer>,
@@ -185,6 +188,7 @@ impl GossipDriver {
             timers,
             is_stall_check_scheduled: false,
             known_peers: LruCache::unbounded(),
+            link_test: None,
             closing: common.token.clone().cancelled_owned().boxed(),
             leaving: None,
             has_quit: false,
@@ -209,7 +213,7 @@ impl GossipDriver {
                     self.readable.insert(peer);
                 }
             }
-            let mut progressed = self.poll_controls(cx) | self.poll_timers(cx);
+            let mut progressed = self.poll_controls(cx) | self.poll_timers(cx) | self.poll_link_test(cx);
             self.readers.poll(cx);
             progressed |= self.poll_messages(cx) | self.poll_broadcasts(cx) | self.poll_links();
             progressed |= self.poll_leaving(cx);
@@ -247,7 +251,10 @@ impl GossipDriver {
             }
             Instruction::Unsubscribe(id) => self.readers.remove(id),
             Instruction::Join(_) if self.leaving.is_some() => {}
-            Instruction::Join(peers) => self.handle(InEvent::Command(Command::Join(peers))),
+            Instruction::Join(peers) => {
+                self.follow_own_link();
+                self.handle(InEvent::Command(Command::Join(peers)));
+            }
             Instruction::Stream(incoming) if self.leaving.is_none() => self.receive_from(*incoming),
             Instruction::Stream(incoming) => self.common.topics.dispatch(*incoming),
             Instruction::Verdict(verdict) if self.leaving.is_none() => self.apply_verdict(verdict),
@@ -471,6 +478,14 @@ impl GossipDriver {
                     self.send_membership(to, message, Some(role));
                     continue;
                 }
+                Output::SendRepairable(to, message, role) => {
+                    self.send_repairable(to, &Message::WithRole(message, role));
+                    continue;
+                }
+                Output::TestLink(peer) => {
+                    self.test_link(peer);
+                    continue;
+                }
                 Output::Kind(peer, kind) => {
                     self.inbox.neighborhood.send_modify(|it| _ = it.kinds.insert(peer, kind));
                     new.push(peer);
@@ -511,8 +526,16 @@ impl GossipDriver {
         }
 
         // A new neighbor first gets the message that makes this node its neighbor.
+        let has_new_neighbor = !new.is_empty();
+        let has_new_anchor = self.overlay.has_anchor() && !self.inbox.neighborhood.borrow().has_anchor;
         self.add_to_tree(new);
         self.publish_overlay_state();
+        if has_new_neighbor {
+            self.announce_weak_link();
+        }
+        if has_new_neighbor || has_new_anchor {
+            self.give_up_joins();
+        }
     }
 
     fn add_to_tree(&mut self, mut new: Vec<EndpointId>) {
@@ -533,6 +556,8 @@ impl GossipDriver {
         self.inbox.neighborhood.send_if_modified(|it| {
             let before = (it.must_forward, it.is_refused);
             (it.must_forward, it.is_refused) = state;
+            it.has_anchor = self.overlay.has_anchor();
+            self.overlay.weak_peers().clone_into(&mut it.weak_peers);
             self.overlay.refusals().clone_into(&mut it.refusals);
             before != state
         });

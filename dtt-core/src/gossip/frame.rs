@@ -18,9 +18,14 @@ use crate::{
 /// The first byte of PlumTree's messages.
 const PLUMTREE_TAG: u8 = 1;
 
-/// The bytes that state a role.
-const ROLES: [(&[u8], Role); 4] =
-    [(&[0, 0, 1], Role::Keeper), (&[0, 0, 0], Role::Member), (&[1, 0], Role::Leaf), (&[1, 1], Role::ReadingLeaf)];
+/// The bytes that state a role. The first match counts, so a node that does not know the weak role reads that of a member.
+const ROLES: [(&[u8], Role); 5] = [
+    (&[0, 0, 0, 1], Role::Weak),
+    (&[0, 0, 1], Role::Keeper),
+    (&[0, 0, 0], Role::Member),
+    (&[1, 0], Role::Leaf),
+    (&[1, 1], Role::ReadingLeaf),
+];
 
 const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
 
@@ -152,6 +157,7 @@ mod tests {
         for (bytes, role) in [
             (&[0, 0, 0][..], Role::Member),
             (&[0, 0, 1], Role::Keeper),
+            (&[0, 0, 0, 1], Role::Weak),
             (&[1, 0], Role::Leaf),
             (&[1, 1], Role::ReadingLeaf),
         ] {

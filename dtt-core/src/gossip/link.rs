@@ -387,6 +387,10 @@ impl Link {
         matches!(self.state, SendState::Opening(_))
     }
 
+    pub(super) fn is_dialing(&self) -> bool {
+        matches!(self.state, SendState::Connecting(_))
+    }
+
     /// Whether something was sent to the peer that it may still answer.
     pub(super) fn has_begun(&self) -> bool {
         let is_opening_to_send = self.queued > 0 && matches!(self.state, SendState::Opening(_));

@@ -52,6 +52,16 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// Whether this node's link is weak, and a neighbor on a fast link keeps it in the swarm.
+    fn has_anchor(&self) -> bool {
+        false
+    }
+
+    /// The peers that have said that they are weak, and so want no further neighbor.
+    fn weak_peers(&self) -> Vec<EndpointId> {
+        Vec::new()
+    }
+
     /// Among keepers, this leaf stays with the one that has the greatest number.
     fn set_preferences(&self, _preferences: BTreeMap<EndpointId, u8>) {}
 
@@ -76,6 +86,14 @@ impl TopicSender for Sender {
 
     fn refusals(&self) -> Vec<EndpointId> {
         self.neighborhood.borrow().refusals.clone()
+    }
+
+    fn weak_peers(&self) -> Vec<EndpointId> {
+        self.neighborhood.borrow().weak_peers.clone()
+    }
+
+    fn has_anchor(&self) -> bool {
+        self.neighborhood.borrow().has_anchor
     }
 
     fn set_preferences(&self, preferences: BTreeMap<EndpointId, u8>) {

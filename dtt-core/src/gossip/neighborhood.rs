@@ -29,6 +29,10 @@ pub(crate) struct Neighborhood {
     pub(crate) must_forward: bool,
     /// Whether this leaf has found only members without room for it.
     pub(crate) is_refused: bool,
+    /// Whether this node's link is weak, and a neighbor on a fast link keeps it in the swarm.
+    pub(crate) has_anchor: bool,
+    /// The peers that have said that they are weak, and so want no further neighbor.
+    pub(crate) weak_peers: Vec<EndpointId>,
     /// The members that have answered this leaf's last joins with a refusal.
     pub(crate) refusals: Vec<EndpointId>,
 }

@@ -14,8 +14,6 @@ pub(super) const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) const GRAFT_WAIT: Duration = Duration::from_millis(80);
 /// How long that one may take before the next announcer is asked. Less than a round trip would ask them all.
 pub(super) const GRAFT_RETRY: Duration = Duration::from_millis(250);
-/// Where payloads are pushed, a message may take this much longer for each of their bytes: 100 kB/s is a share of a slow uplink.
-pub(super) const PUSH_TIME_PER_BYTE: Duration = Duration::from_micros(10);
 /// How long a message is kept for neighbors that ask for it.
 pub(super) const GRAFT_PERIOD: Duration = Duration::from_secs(30);
 /// How long its id is kept, to recognize duplicates. In protocol version 1, a program may publish the same bytes again after this time.

@@ -127,7 +127,12 @@ impl Topics {
 
     /// Sends a verdict of the failure detector to every topic.
     pub(super) fn publish_verdict(&self, verdict: Verdict) {
-        for open in self.lock().open.values() {
+        let inner = self.lock();
+        // A burst is a control request, which protocol version 1 lacks.
+        if verdict == Verdict::LinkQuiet && inner.auths.is_empty() {
+            self.peers.own_link().forget_weakness();
+        }
+        for open in inner.open.values() {
             open.sender.control(Instruction::Verdict(verdict));
         }
     }

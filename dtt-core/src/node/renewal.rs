@@ -10,7 +10,8 @@ use std::{
 use futures_util::{StreamExt, future::select};
 use iroh::{
     Endpoint,
-    protocol::{AcceptError, ProtocolHandler, Router},
+    endpoint::{Incoming, IncomingAddr},
+    protocol::{AcceptError, IncomingFilterOutcome, ProtocolHandler, Router},
 };
 use iroh_gossip::net::GOSSIP_ALPN;
 use tokio_util::sync::CancellationToken;
@@ -52,7 +53,17 @@ impl Renewal {
     pub(super) fn serve(&self, endpoint: Endpoint) -> Router {
         let acceptor = Acceptor { peers: self.gossip.peers().clone(), connections: self.connections.clone() };
         let acceptor = GossipProtocol(acceptor, self.gossip.clone());
+        let own_link = self.gossip.peers().own_link().clone();
+        // A dialer whose packet is ignored repeats it. A dial through a tunnel has had its turn.
+        let take_turn = move |incoming: &Incoming| {
+            let is_tunneled = matches!(incoming.remote_addr(), IncomingAddr::Custom(_));
+            match is_tunneled || own_link.try_urgent_turn(None) {
+                true => IncomingFilterOutcome::Accept,
+                false => IncomingFilterOutcome::Ignore,
+            }
+        };
         let mut router = Router::builder(endpoint)
+            .incoming_filter(Arc::new(take_turn))
             .accept(GOSSIP_ALPN, acceptor)
             .accept(duplicate_key::ALPN, self.duplicate_key.clone());
         if let Some(pinning) = self.pinning.clone() {
@@ -135,6 +146,7 @@ impl Renewal {
 
     /// Binds another endpoint, unless the node has closed.
     pub(super) async fn resume(&self, sockets: &[SocketAddr], closes: &CancellationToken) -> Result<()> {
+        self.gossip.peers().own_link().note_resumption();
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::base::task::simulated() {
             host.listen(self.endpoint.id());

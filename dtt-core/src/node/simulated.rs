@@ -38,6 +38,8 @@ pub(crate) fn endpoint(
 pub(crate) fn serve(gossip: &Gossip, connections: &Connections, token: &CancellationToken) {
     let Some(host) = task::simulated() else { return };
     let acceptor = Arc::new(Acceptor { peers: gossip.peers().clone(), connections: connections.clone() });
+    let own_link = gossip.peers().own_link().clone();
+    host.filter_dials(Box::new(move || own_link.try_urgent_turn(None)));
     let gossip = gossip.clone();
     let token = token.clone();
     task::spawn(async move {

@@ -19,11 +19,15 @@ use iroh::EndpointId;
 use tokio::sync::{Notify, mpsc};
 
 pub(crate) use super::verdict::Verdict;
-use super::{manager::Peers, relay_fallback, timers};
+use super::{
+    link_monitor::{LinkMonitor, Reading},
+    manager::Peers,
+    relay_fallback, timers,
+};
 use crate::base::{
     connection::Connection,
     overload::stretch,
-    silence::MIN_PROGRESS,
+    silence::is_progress,
     time::{Instant, sleep, sleep_until},
 };
 
@@ -111,6 +115,7 @@ struct Counts {
     round_trip: Duration,
     /// How long its last acknowledged packet has waited in queues, if that was lately.
     queue: Option<Duration>,
+    reading: Reading,
 }
 
 impl Counts {
@@ -143,7 +148,7 @@ impl Detector {
         for (id, &Counts { acks, sent, received_bytes, .. }) in counts {
             let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks, sent, received_bytes, ..Peer::default() });
             // A peer that gets no packets stops sending data when its congestion window is full, so this does not hide a broken path.
-            let has_sent_data = received_bytes >= peer.received_bytes + MIN_PROGRESS;
+            let has_sent_data = is_progress(peer.received_bytes, received_bytes);
             peer.received_bytes = received_bytes;
             if has_sent_data && peer.suspicion.is_none() {
                 peer.since = peer.since.map(|_| now - timers::DETECTOR_POLL_INTERVAL);
@@ -266,10 +271,10 @@ impl Detector {
 
     /// Returns a verdict if nobody answers, at most once per probe interval.
     fn report_outage(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> Option<Verdict> {
-        let nobody_answers = self
-            .peers
-            .iter()
-            .any(|(id, peer)| peer.unanswered(now) >= counts[id].grace_period() && !peer.was_silent_at(self.answered));
+        let nobody_answers = self.peers.iter().any(|(id, peer)| {
+            let patience = counts[id].grace_period() + excused_by(counts[id].queue);
+            peer.unanswered(now) >= patience && !peer.was_silent_at(self.answered)
+        });
         let is_due = self.outage_reported_at.is_none_or(|at| now - at >= timers::PROBE_INTERVAL);
         if !nobody_answers || !is_due {
             return None;
@@ -330,6 +335,7 @@ async fn dial_during_outage(peers: &Peers, (peer, silent_since): (EndpointId, In
         // A handshake repeats its packets ever more rarely, so each dial is short.
         let next_at = Instant::now() + timers::PROBE_INTERVAL * 2;
         peers.clear_backoff(&peer);
+        peers.retire_old_dial(&peer);
         let mut paused = mode.watch_paused();
         tokio::select! {
             biased;
@@ -348,15 +354,21 @@ async fn detect(
     on_verdict: &impl Fn(Verdict),
 ) {
     let mut detector = Detector::default();
+    let mut monitor = LinkMonitor::default();
     loop {
-        peers.sending().await;
+        tokio::select! {
+            biased;
+            () = peers.sending() => {}
+            () = LinkMonitor::test_is_due(peers) => {}
+        }
+        monitor.wake();
         polled.notify_one();
         detector = Detector { outages: detector.outages, ..Detector::default() };
 
         let mut last = Instant::now();
         while detector.waits() || last.elapsed() < timers::DETECTOR_IDLE_AFTER {
             sleep(timers::DETECTOR_POLL_INTERVAL).await;
-            if peers.sending().now_or_never().is_some() {
+            if peers.sending().now_or_never().is_some() || peers.own_link().state().is_full {
                 last = Instant::now();
             }
             polled.notify_one();
@@ -367,7 +379,11 @@ async fn detect(
                 // If the queue is full, enough dials will notice the end of the outage.
                 let _ = unreached.try_send(unreached_peer);
             }
-            let (verdicts, probes) = detector.poll(&counts, Instant::now());
+            let (mut verdicts, mut probes) = detector.poll(&counts, Instant::now());
+            let readings = counts.iter().map(|(id, counts)| (*id, counts.reading));
+            let (link_verdicts, link_probes) = monitor.poll(peers, readings);
+            verdicts.extend(link_verdicts);
+            probes.extend(link_probes);
 
             for connection in probes.iter().filter_map(|id| established.get(id)).flatten() {
                 // An empty datagram elicits an acknowledgment (RFC 9221).
@@ -379,7 +395,7 @@ async fn detect(
                 match verdict {
                     Verdict::Suspected(peer) => peers.set_suspected(peer, true),
                     Verdict::Recovered(peer) => peers.set_suspected(peer, false),
-                    Verdict::PathBroken(_) | Verdict::AllUnresponsive => {}
+                    _ => {}
                 }
                 on_verdict(verdict);
             }
@@ -400,7 +416,9 @@ fn count(connections: &[Connection]) -> Counts {
         counts.sent += stats.sent;
         counts.received += stats.received;
         counts.received_bytes += stats.received_bytes;
-        counts.queue = counts.queue.max(connection.delays().and_then(|delays| delays.queue()));
+        let delays = connection.delays();
+        counts.queue = counts.queue.max(delays.and_then(|delays| delays.queue()));
+        counts.reading.add(&stats, delays);
         let round_trip = connection.round_trip().unwrap_or_default();
         counts.round_trip = counts.round_trip.max(round_trip);
     }

@@ -26,6 +26,7 @@ use super::{
     dial_backoff::DialPriority,
     established::Established,
     nat_traversal::step::{self, Step},
+    own_link::OwnLink,
     predecessor,
     table::{Dial, DialRoute, Entry, Table},
     timers,
@@ -69,6 +70,7 @@ struct Inner {
     usage: PeerUsage,
     unix_seconds: UnixSeconds,
     table: Mutex<Table>,
+    own_link: Arc<OwnLink>,
     /// Passes each connection on to the task that serves its streams.
     arrivals: mpsc::UnboundedSender<Established>,
     stream_limit_warnings: Mutex<HashSet<EndpointId>>,
@@ -98,6 +100,7 @@ impl Peers {
             usage,
             unix_seconds,
             table: Mutex::default(),
+            own_link: Arc::default(),
             arrivals,
             stream_limit_warnings: Mutex::default(),
             sends: Notify::new(),
@@ -145,6 +148,10 @@ impl Peers {
 
     pub(crate) fn usage(&self) -> &PeerUsage {
         &self.0.usage
+    }
+
+    pub(crate) fn own_link(&self) -> &Arc<OwnLink> {
+        &self.0.own_link
     }
 
     pub(crate) fn nat(&self) -> Option<&Nat> {
@@ -196,6 +203,8 @@ impl Peers {
             entry.clear_backoff();
             established
         };
+
+        self.0.own_link.note_connection();
 
         // If the node is closed, nothing else would remove the connection.
         if self.0.arrivals.send(established.clone()).is_err() {
@@ -271,6 +280,16 @@ impl Peers {
             entry.suspected_since = (is_suspected && !entry.connections.is_empty()).then_some(since);
             entry.changed.send_replace(());
         });
+    }
+
+    pub(super) fn note_refused_tunnel(&self, target: &EndpointId) {
+        self.with(target, |entry| entry.refused_tunnel_at = Some(Instant::now()));
+    }
+
+    pub(super) fn has_just_refused_tunnel(&self, target: &EndpointId) -> bool {
+        self.with(target, |entry| entry.refused_tunnel_at)
+            .flatten()
+            .is_some_and(|at| at.elapsed() < timers::TUNNEL_AFTER)
     }
 
     pub(crate) fn is_suspected(&self, peer: &EndpointId) -> bool {
@@ -361,8 +380,6 @@ impl Peers {
 
     /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
     pub(crate) async fn connect(&self, peer: EndpointId) -> Option<Established> {
-        let newest = |entry: &mut Entry| entry.open().next_back().map(Established::leased);
-        let connected = self.until(peer, |entry| newest(entry).map_or(Continue(None), Break));
         // After a dial that failed at once, the backoff refuses the further ones.
         let dials = async {
             for _ in 0..MAX_DIALS {
@@ -373,8 +390,39 @@ impl Peers {
         };
         select! {
             biased;
-            established = connected => Some(established),
+            established = self.connected(peer) => Some(established),
             () = dials => self.connection_to(&peer),
+        }
+    }
+
+    async fn connected(&self, peer: EndpointId) -> Established {
+        let newest = |entry: &mut Entry| entry.open().next_back().map(Established::leased);
+        self.until(peer, |entry| newest(entry).map_or(Continue(None), Break)).await
+    }
+
+    /// Waits until a peer is connected, or [may be dialed](OwnLink::turn).
+    pub(crate) async fn turn(&self, peer: EndpointId) {
+        if !self.0.own_link.is_tight() {
+            return;
+        }
+
+        // If the node is paused during the wait, the dial belongs to the work that the pause has ended.
+        let mut paused = self.endpoint().mode().watch_paused();
+        let turn = async {
+            loop {
+                paused.mark_unchanged();
+                select! {
+                    biased;
+                    Ok(()) = paused.changed() => {}
+                    () = self.0.own_link.turn(peer) => return,
+                }
+                let _ = paused.wait_for(|is_paused| !is_paused).await.map(drop);
+            }
+        };
+        select! {
+            biased;
+            _ = self.connected(peer) => {}
+            () = turn => {}
         }
     }
 
@@ -390,15 +438,45 @@ impl Peers {
         if entry.held_until(need).is_some() {
             return ready(false).boxed();
         }
-        entry
-            .dial(DialRoute::Addresses, || async move { peers.connect_again(peer, DialRoute::Addresses).await }.boxed())
-            .boxed()
+        entry.dial(DialRoute::Addresses, || peers.dial_in_turn(peer).boxed()).boxed()
+    }
+
+    async fn dial_in_turn(self, peer: EndpointId) -> bool {
+        loop {
+            self.turn(peer).await;
+            if self.connection_to(&peer).is_some() {
+                return true;
+            }
+
+            self.prolong_dial(peer);
+            select! {
+                biased;
+                is_connected = self.connect_again(peer, DialRoute::Addresses) => return is_connected,
+                () = self.0.own_link.crowded() => {}
+            }
+        }
+    }
+
+    /// Lets the dial that begins now outlive callers that give up early.
+    fn prolong_dial(&self, peer: EndpointId) {
+        let Some(dial) = self.with(&peer, |entry| entry.in_flight(DialRoute::Addresses)).flatten() else { return };
+        let mut paused = self.endpoint().mode().watch_paused();
+        let peers = self.clone();
+        task::spawn(async move {
+            select! {
+                biased;
+                () = peers.0.arrivals.closed() => {}
+                () = paused.wait_for(|is_paused| *is_paused).map(drop) => {}
+                _ = peers.connected(peer) => {}
+                _ = timeout(timers::MIN_DIAL_TIME, dial) => {}
+            }
+        });
     }
 
     /// Like [`Peers::dial`], for a caller that waits only briefly. An older dial repeats its packets too rarely for that caller, and the
     /// failure detector takes too long to end the connection to a killed process. Returns whether such a connection has been superseded.
     pub(crate) async fn dial_anew(&self, peer: EndpointId) -> bool {
-        self.with(&peer, Entry::retire_old_dial);
+        self.retire_old_dial(&peer);
         let Some(present) = self.connection_to(&peer) else {
             self.dial(peer, DialPriority::Waiting).await;
             return false;
@@ -407,10 +485,17 @@ impl Peers {
         let dial = async {
             let has_newer = self.connection_to(&peer).is_some_and(|newest| newest.number > present.number);
             let peers = self.clone();
-            let begin = || async move { peers.connect_again(peer, DialRoute::Addresses).await }.boxed();
-            has_newer || self.dial_by(peer, DialRoute::Addresses, begin).await
+            let dial = async move {
+                peers.0.own_link.turn(peer).await;
+                peers.connect_again(peer, DialRoute::Addresses).await
+            };
+            has_newer || self.dial_by(peer, DialRoute::Addresses, || dial.boxed()).await
         };
         predecessor::has_successor(&present.connection, self.is_suspected(&peer), dial).await
+    }
+
+    pub(crate) fn retire_old_dial(&self, peer: &EndpointId) {
+        self.with(peer, Entry::retire_old_dial);
     }
 
     /// Waits until [`Peers::dial`] would take a cached peer.
@@ -446,6 +531,7 @@ impl Peers {
 
     async fn handshake(&self, peer: EndpointId, route: DialRoute) -> bool {
         tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?route, "a dial begins");
+        let began = Instant::now();
         let tunnel = (route == DialRoute::Tunnel).then(|| tunnels::address(&peer));
         let dial =
             timeout_in_steps(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
@@ -463,6 +549,9 @@ impl Peers {
         let addresses = || show_addresses(self.0.addresses.dialed_at(peer));
         match outcome {
             Ok(Ok(connection)) => {
+                if route == DialRoute::Addresses && self.established().is_empty() {
+                    self.0.own_link.note_first_handshake(began.elapsed(), connection.round_trip().unwrap_or_default());
+                }
                 if let Some((established, dialed)) = self.take(connection).zip(self.0.dialed.get()) {
                     // The receiver ends with the node.
                     let _ = dialed.send(established);

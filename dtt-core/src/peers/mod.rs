@@ -1,7 +1,7 @@
 //! The node's connections, which all topics share.
 //!
-//! It owns the peer table with its dials and their backoff, and the failure detector. It offers authenticated streams, `control` requests,
-//! and `nat_traversal` through other members.
+//! It owns the peer table with its dials and their backoff, the failure detector, and what is known of the node's `own_link`. It offers
+//! authenticated streams, `control` requests, and `nat_traversal` through other members.
 
 mod acceptor;
 mod admission;
@@ -11,9 +11,11 @@ mod dial_backoff;
 mod established;
 pub(crate) mod failure_detector;
 mod framing;
+mod link_monitor;
 mod manager;
 mod migration;
 mod nat_traversal;
+mod own_link;
 mod pinning;
 mod predecessor;
 mod relay_fallback;

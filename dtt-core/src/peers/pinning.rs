@@ -185,7 +185,7 @@ impl Pinning {
         // A new connection begins with a small congestion window, which would slow a transfer down.
         let frames = connection.counters().stream;
         sleep(timers::PINNING_QUIET_TIME).await;
-        let is_quiet = connection.counters().stream == frames;
+        let is_quiet = connection.counters().stream == frames && !self.peers.own_link().state().is_full;
         (is_quiet && !self.peers.endpoint().mode().is_paused()).then_some(path)
     }
 

@@ -42,7 +42,9 @@ pub(crate) struct Entry {
     pub(super) suspected_since: Option<Instant>,
     /// When a connection last timed out, or ended while the peer was suspected.
     pub(super) lost_at: Option<Instant>,
-    /// The dial in progress, by [`DialRoute`]. It ends when nobody waits for it.
+    /// When the peer last refused to be the target of a tunnel through this node.
+    pub(super) refused_tunnel_at: Option<Instant>,
+    /// The dial in progress, by [`DialRoute`]. It ends when nobody waits for it, and it has had `MIN_DIAL_TIME`.
     dials: [Option<WeakShared<Dial>>; 2],
     /// The dials since the last evidence of life, and whether the last one ended with an error, and was not given up.
     backoff: Option<Attempts>,
@@ -133,7 +135,7 @@ impl Entry {
         self.has_failed = true;
     }
 
-    fn in_flight(&self, route: DialRoute) -> Option<Shared<Dial>> {
+    pub(super) fn in_flight(&self, route: DialRoute) -> Option<Shared<Dial>> {
         self.dials[route as usize].as_ref()?.upgrade().filter(|dial| dial.peek().is_none())
     }
 

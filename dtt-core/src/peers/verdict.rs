@@ -1,4 +1,4 @@
-//! What the topics are told about the state of a peer.
+//! What the topics are told about the state of a peer, and of this node's own link.
 
 use iroh::EndpointId;
 
@@ -13,4 +13,10 @@ pub(crate) enum Verdict {
     Recovered(EndpointId),
     /// Nobody answers: all neighbors may be gone, or this node is cut off.
     AllUnresponsive,
+    /// This node's own link is weak, and has a queue. This verdict is repeated each second while the queue stands.
+    LinkCongested,
+    /// The weak link has been quiet for a while, so a topic should test it.
+    LinkQuiet,
+    /// The link is no longer weak.
+    LinkRecovered,
 }

@@ -94,6 +94,7 @@ impl Presence {
                 () = mode.sleep_until(check_at), if is_wanted => {
                     check_at = Instant::now() + timers::NEIGHBOR_CHECK_INTERVAL;
                     self.check_neighbors(gossip.peers(), &membership);
+                    self.follow_own_link(gossip.peers());
                 }
                 Some(Some(address)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {
                     self.describe(|own| own.address = address);
@@ -114,6 +115,31 @@ impl Presence {
                     }
                 }
             }
+        }
+    }
+
+    /// Hands a member's addresses to the endpoint. The result tells whether an unanswered dial may just be slow or wait for its turn.
+    pub(crate) async fn prepare_dial(&self, gossip: &Gossip, member: EndpointId) -> Option<impl Fn() -> bool> {
+        let address = loop {
+            if let Some(address) = self.locate(&member).await {
+                break address;
+            }
+
+            // The member's record may be waiting in a queue at either end.
+            let members = self.lock();
+            let may_come = gossip.peers().own_link().state().is_full || members.has_witness(member.as_bytes());
+            if !may_come || members.is_gone(member.as_bytes()) {
+                return None;
+            }
+        };
+        gossip.may_be_at(member, address);
+        Some(move || self.lock().is_behind_weak_link(member.as_bytes()))
+    }
+
+    fn follow_own_link(&self, peers: &Peers) {
+        let is_weak = peers.own_link().is_tight();
+        if self.lock().is_own_link_weak() != is_weak {
+            self.describe(|own| own.is_weak = is_weak);
         }
     }
 

@@ -13,7 +13,7 @@ use super::{control::Call, timers, window::Windows};
 use crate::{
     base::{
         connection::{Connection, SendStream},
-        time::timeout,
+        time::{Instant, sleep_until, timeout, timeout_at},
     },
     peers::{Control, ControlRequest, Established, Frames, MAX_FRAME, Peers, StreamAuth, StreamError, tunneling},
     wire::v2::{Reply, replication::GetHave},
@@ -53,7 +53,7 @@ pub(crate) async fn send_request(
     liveness: Liveness,
     content: Bytes,
     max_size: usize,
-    locate: impl Future<Output = Option<()>>,
+    locate: impl Future<Output = Option<impl Fn() -> bool>>,
 ) -> Result<Bytes, Failure> {
     let Control { peers, auth, .. } = control;
     let usage = peers.usage();
@@ -112,19 +112,35 @@ async fn keep_open(control: &Control, connection: &Connection) {
 }
 
 /// Dials a member at its known addresses, and soon also at those that `locate` finds.
+///
+/// The result of `locate` tells whether the member is present behind a weak link. A handshake then takes long, so the dials go on.
 pub(crate) async fn connect(
     peers: &Peers,
     peer: EndpointId,
     auth: &StreamAuth,
-    locate: impl Future<Output = Option<()>>,
+    locate: impl Future<Output = Option<impl Fn() -> bool>>,
 ) -> Option<Established> {
+    if peers.connection_to(&peer).is_none() {
+        peers.own_link().urgent_turn(peer).await;
+    }
     let mut known = pin!(tunneling::connect_or_tunnel(peers, peer, auth).fuse());
     if let Ok(Some(established)) = timeout(timers::LOCATE_AFTER, &mut known).await {
         return Some(established);
     }
     let located = async {
-        locate.await?;
-        timeout(timers::DIAL_TIMEOUT, tunneling::connect_or_tunnel(peers, peer, auth)).await.ok()?
+        let is_weak = locate.await?;
+        loop {
+            let ends_at = Instant::now() + timers::DIAL_TIMEOUT;
+            let result = timeout_at(ends_at, tunneling::connect_or_tunnel(peers, peer, auth)).await.ok().flatten();
+            if result.is_some() || !is_weak() {
+                return result;
+            }
+
+            sleep_until(ends_at).await;
+            // An old dial repeats its packets too rarely to meet a turn.
+            peers.clear_backoff(&peer);
+            peers.retire_old_dial(&peer);
+        }
     };
     tokio::select! {
         Some(established) = known => Some(established),

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     base::{
         error::{Error, Result},
-        silence::MIN_PROGRESS,
+        silence::ByteProgress,
         sync::Unpoisoned,
         task::Spawner,
         time::{Instant, timeout, timeout_at},
@@ -303,7 +303,7 @@ impl RequestServer {
 
         let mut content = BytesMut::new();
         let mut deadline = Instant::now() + timers::BODY_TIMEOUT;
-        let mut counted = 0;
+        let mut counted = ByteProgress::default();
         while content.len() < length {
             let Ok(part) = timeout_at(deadline, more.next()).await else {
                 tracing::debug!(target: "dtt::topic", "a request body timed out");
@@ -313,8 +313,7 @@ impl RequestServer {
             content.extend_from_slice(&part);
 
             // An empty part says that a long frame is still arriving.
-            if part.is_empty() || content.len() >= counted + MIN_PROGRESS as usize {
-                counted = content.len();
+            if counted.advances(content.len() as u64) || part.is_empty() {
                 deadline = Instant::now() + timers::BODY_TIMEOUT;
             }
         }

@@ -14,7 +14,7 @@ use super::DeliveryDriver;
 use crate::{
     base::{
         ids::{PeerId, SessionId},
-        silence::MIN_PROGRESS,
+        silence::ByteProgress,
         sync::Unpoisoned,
         time::Instant,
     },
@@ -101,13 +101,12 @@ impl DeliveryDriver {
             // Each new request brings hashes and offers again, even from a peer that has no piece to add.
             let other_bytes = &Arc::new(Counter::default());
             // The count of the pieces' bytes at the last progress, and the time of that.
-            let last_bytes = Mutex::new((0, None));
+            let last_bytes = Mutex::new((ByteProgress::default(), None));
             let plan = |progress: &Progress| {
                 let has_author_left = control.auth.has_left(&id.author);
                 let (counted, counted_at) = &mut *last_bytes.lock().unpoisoned();
                 let piece_bytes = counters[1].get().saturating_sub(other_bytes.get());
-                if piece_bytes >= *counted + MIN_PROGRESS {
-                    *counted = piece_bytes;
+                if counted.advances(piece_bytes) {
                     *counted_at = Some(Instant::now());
                 }
 

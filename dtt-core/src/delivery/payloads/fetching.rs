@@ -57,8 +57,6 @@ struct Plan {
     last_piece: Instant,
     took: Duration,
     has_pieces: bool,
-    /// Whether two pieces have come within one tick.
-    is_fast: bool,
     has_one_source: bool,
     /// Peers in backoff, and when it ends.
     backoffs: HashMap<PeerId, Instant>,
@@ -135,7 +133,7 @@ fn open_requests(provider: &Provider, busy: &[PeerId]) -> usize {
 fn most_requests(provider: &Provider) -> usize {
     match provider.share {
         Share::Full => CONCURRENT_REQUESTS,
-        Share::One | Share::Alone => 1,
+        Share::One => 1,
         Share::None => 0,
     }
 }
@@ -153,7 +151,6 @@ where
             presumed_offers: 0,
             last_piece: Instant::now(),
             has_pieces: false,
-            is_fast: false,
             took: timers::PIECE_GRACE,
             has_one_source: false,
             backoffs: HashMap::new(),
@@ -198,7 +195,6 @@ where
             idle: plan.last_piece.elapsed(),
             has_hashes: !parts.hashes.is_empty(),
             is_large: !self.is_small(),
-            is_fast: plan.is_fast,
             has_pieces: plan.has_pieces,
             is_offered: plan.offers.iter().zip(&parts.pieces).any(|(offers, piece)| *offers > 0 && piece.is_none()),
             refused: plan.refused.iter().copied().collect(),
@@ -215,10 +211,7 @@ where
         // A peer that cannot be asked now keeps its share.
         let share = (CONCURRENT_REQUESTS / providers.len().max(1)).clamp(1, useful);
         let is_in_backoff = |it: &Provider| plan.backoffs.get(&it.peer).is_some_and(|until| *until > Instant::now());
-        let has_room = |it: &Provider| match it.share {
-            Share::Alone => busy.is_empty(),
-            _ => open_requests(it, busy) < share.min(most_requests(it)),
-        };
+        let has_room = |it: &Provider| open_requests(it, busy) < share.min(most_requests(it));
         providers
             .iter()
             .copied()
@@ -395,7 +388,6 @@ where
             let now = Instant::now();
             plan.took =
                 plan.requested[number].map_or(timers::PIECE_GRACE, |last| now - last.at).min(timers::MAX_PIECE_TIME);
-            plan.is_fast |= plan.has_pieces && now - plan.last_piece < timers::TICK;
             plan.last_piece = now;
             plan.has_pieces = true;
         }

@@ -277,7 +277,7 @@ impl CatchUp {
             }
             self.members_until.get_or_insert(links.clock());
             if self.is_of_call {
-                self.suspects_until.get_or_insert(sources.now + ms(timers::FAR_WAIT));
+                self.suspects_until.get_or_insert(sources.now + ms(timers::SUSPECT_WAIT));
             }
             let waits_for_keeper =
                 matches!(self.scope, Scope::Values(Purpose::Read | Purpose::ProveAbsence | Purpose::Replay))

@@ -109,7 +109,7 @@ impl Directory {
     /// A catch-up dials the keepers. Returns when the next wait for a suspected one ends.
     pub(super) fn note_dials(&mut self, now: Millis) -> Option<Millis> {
         for entry in self.entries.iter_mut().filter(|entry| entry.own_dial == OwnDial::Untried) {
-            entry.own_dial = OwnDial::Until(now + ms(timers::FAR_WAIT));
+            entry.own_dial = OwnDial::Until(now + ms(timers::SUSPECT_WAIT));
         }
 
         let deadline_of = |entry: &Entry| match entry.own_dial {

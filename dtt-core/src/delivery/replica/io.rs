@@ -214,7 +214,7 @@ pub(crate) enum Action {
         id: SessionId,
         number: u64,
     },
-    /// Tests the speed of this node's link with a burst to a peer, and passes the result to `Replica::note_burst`.
+    /// Tests the speed of this node's link with a burst to a peer, and passes the result to `Replica::set_own_link`.
     Burst(TaskId),
     /// Dials a keeper, even if an earlier dial is still waiting for an answer. A connected keeper is dialed only if its connection is
     /// silent. If that dial succeeds, `Replica::note_restart` follows.

@@ -74,8 +74,8 @@ pub(crate) struct Replica {
     watchers: Watchers,
     directory: Directory,
     ledger: Ledger,
-    /// When this leaf's host last stored one of its messages.
-    host_stored_at: Millis,
+    /// When a keeper last seemed to be fetching this node's messages: this leaf's host stored one, or the link was full.
+    upload_seen_at: Millis,
     unreceived: Unreceived,
     newest: Newest,
     download_reports: DownloadReports,
@@ -204,7 +204,7 @@ impl Replica {
             watchers: Watchers::default(),
             directory: Directory::new(topic, key),
             ledger: Ledger::new(config),
-            host_stored_at: 0,
+            upload_seen_at: 0,
             unreceived: Unreceived::default(),
             newest: Newest::default(),
             download_reports: DownloadReports::default(),
@@ -465,7 +465,7 @@ impl Replica {
         let has_open_calls = !self.confirms.is_empty() || !self.syncs.is_empty();
         let is_waiting = waits_for_disk || has_open_calls;
         if is_waiting {
-            self.run_by(now + ms(timers::FAR_WAIT));
+            self.run_by(now + ms(timers::REVISIT_INTERVAL));
         }
 
         self.maintain_links();

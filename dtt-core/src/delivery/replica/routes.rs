@@ -16,9 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     index::Index,
     links::{Link, Links},
+    session::Slot,
 };
 use crate::{
     base::{
+        congestion::LinkState,
         ids::{PeerId, SessionId},
         ranges::Ranges,
         timeline::Millis,
@@ -35,24 +37,18 @@ pub(super) struct Routes {
     pub(super) interval: Option<(Millis, u64)>,
     /// Whether a peer's routes have changed since the last choice.
     pub(super) has_news: bool,
-    /// When the last burst began, and until when this node's own link counts as fast.
-    pub(super) burst_at: Option<Millis>,
-    pub(super) fast_until: Millis,
+    pub(super) own_link: LinkState,
 }
 
 impl Routes {
-    pub(super) fn is_own_link_fast(&self, now: Millis) -> bool {
-        now < self.fast_until
-    }
-
     /// Whether this node takes a session from a neighbor in place of a congested holder.
-    pub(super) fn yields(&self, now: Millis, id: &SessionId) -> bool {
-        self.is_own_link_fast(now) && self.announced.get(id).is_some_and(|route| route.hops > 0)
+    pub(super) fn yields(&self, id: &SessionId) -> bool {
+        self.own_link.is_fast && self.announced.get(id).is_some_and(|route| route.hops > 0)
     }
 
     /// Whether a peer is a better source than a congested one.
     pub(super) fn is_fast(&self, now: Millis, link: &Link) -> bool {
-        self.is_own_link_fast(now) && link.fetch.path.is_clear(now)
+        self.own_link.is_fast && link.fetch.path.is_clear(now)
     }
 }
 
@@ -83,7 +79,7 @@ impl Choice<'_> {
             return None;
         }
 
-        let has_yielded = self.before.yields(self.now, id);
+        let has_yielded = self.before.yields(id);
         let mut relayed = Vec::new();
         for (_, link) in self.links.active_remote() {
             let Some(route) = link.route_to(id, next) else { continue };
@@ -116,10 +112,14 @@ impl Choice<'_> {
         // A false claim may have settled the highest number.
         let numbers = Ranges::of(next, next.saturating_add(1));
         let gossip_source = self.gossip_source(id);
+        let is_incomplete = matches!(session.waiting.get(&next), Some((_, Slot::Incomplete)));
+        let author = id.author;
 
         self.links.active_remote().filter(move |(peer, link)| {
             let is_offering = link.fetch.is_credible() && link.has_promised(id, &numbers) && !has_refused(peer);
-            is_offering || gossip_source == Some(**peer)
+            // An author holds its message before its Have says so, and on a weak link that Have may be far behind the envelope.
+            let is_author_asked = is_incomplete && **peer == author && link.is_neighbor() && !has_refused(peer);
+            is_offering || is_author_asked || gossip_source == Some(**peer)
         })
     }
 
@@ -151,7 +151,7 @@ impl Choice<'_> {
     }
 
     fn yields(&self, routes: &BTreeMap<SessionId, Route>, id: &SessionId) -> bool {
-        self.before.is_own_link_fast(self.now) && routes.get(id).is_some_and(|route| route.hops > 0)
+        self.before.own_link.is_fast && routes.get(id).is_some_and(|route| route.hops > 0)
     }
 
     fn main_source(&self, id: &SessionId) -> PeerId {

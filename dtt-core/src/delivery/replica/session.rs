@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::expectation::Expectation;
 use super::positions::Positions;
 use crate::{
     base::{
@@ -132,8 +133,7 @@ pub(super) struct Session {
     pub(super) first_push: Option<(u64, Millis)>,
     /// Since when no link offers the next message.
     pub(super) stuck_since: Option<Millis>,
-    /// When a peer last had a route to that message.
-    pub(super) expected_at: Option<Millis>,
+    pub(super) expectation: Expectation,
     /// The number of the first payload that is being downloaded, and the peers that offer its message but have responded without it.
     pub(super) refusals: (u64, Vec<PeerId>),
 }

@@ -118,8 +118,9 @@ impl Table {
 
     fn situation(&self) -> Situation {
         let keepers = || self.entries.iter().filter(|(_, entry)| entry.kind == PeerKind::Keeper);
+        let wanted_neighbors = if self.is_weak { 0 } else { self.profile.wanted_neighbors };
         Situation {
-            lacks_neighbors: !self.has_neighbors() || self.full_neighbors.len() < self.profile.wanted_neighbors,
+            lacks_neighbors: !self.has_neighbors() || self.full_neighbors.len() < wanted_neighbors,
             knows_keeper: keepers().next().is_some(),
             best_keeper: keepers().filter(|(_, entry)| self.reaches(entry)).map(|(id, _)| self.preference(id)).max(),
         }
@@ -159,7 +160,8 @@ impl Table {
         }
 
         let is_hosted_here = entry.kind == PeerKind::Leaf && self.profile.kind != PeerKind::Leaf;
-        if !is_contact && !situation.lacks_neighbors {
+        let is_spared = self.weak_peers.contains(id) && !self.full_neighbors.is_empty();
+        if !is_contact && (!situation.lacks_neighbors || is_spared) {
             None
         } else if has_departed && entry.kind == PeerKind::Keeper {
             Some(Need::DepartedKeeper)

@@ -38,6 +38,10 @@ pub(crate) struct Table {
     /// How many of the program's calls wait for other members, and when the newest of them began.
     waiting_calls: usize,
     waits_since: Option<Instant>,
+    /// Whether this node's own link is weak, so that one neighbor is enough.
+    pub(crate) is_weak: bool,
+    /// The peers on weak links. Such a peer would leave this node again after each join.
+    pub(crate) weak_peers: Vec<EndpointId>,
     pub(crate) is_unsaved: bool,
 }
 

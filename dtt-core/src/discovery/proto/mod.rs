@@ -101,6 +101,8 @@ impl Tracker {
             actions: VecDeque::new(),
             writer: None,
             poll: None,
+            is_weak: false,
+            skips_merges: false,
             epoch: None,
         };
 
@@ -181,6 +183,13 @@ impl Tracker {
     #[cfg_attr(not(feature = "net"), allow(dead_code))]
     pub(super) fn set_poll_interval(&mut self, interval: Option<Duration>) {
         self.core.poll = interval.filter(|_| self.core.times.newest_wins());
+    }
+
+    /// A node on a weak link looks for no further neighbors in its own swarm.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    pub(super) fn set_own_link(&mut self, is_weak: bool, skips_merges: bool) {
+        self.core.is_weak = is_weak;
+        self.core.skips_merges = skips_merges;
     }
 
     /// The swarm's epoch, and its age. One that cannot be renewed shows no partition.

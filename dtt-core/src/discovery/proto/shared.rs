@@ -49,6 +49,10 @@ pub(super) struct Core {
     pub(super) writer: Option<Writer>,
     /// How often the slot is read for newcomers that cannot reach this node. `None` if they can.
     pub(super) poll: Option<Duration>,
+    /// Whether this node's own link is weak, so that one neighbor is enough.
+    pub(super) is_weak: bool,
+    /// Whether the merges join nobody for now: this node's link has no room for a handshake, or its anchor merges in its place.
+    pub(super) skips_merges: bool,
 }
 
 impl Core {
@@ -59,7 +63,7 @@ impl Core {
     /// Whether a bubble merge would look for more neighbors.
     pub(super) fn has_few_neighbors(&self) -> bool {
         let bubble = self.config.merge_config().bubble_merge().enabled();
-        bubble.is_some_and(|settings| self.neighbors.len() < settings.min_neighbors())
+        bubble.is_some_and(|settings| self.neighbors.len() < if self.is_weak { 1 } else { settings.min_neighbors() })
     }
 
     pub(super) fn is_known(&self, peer: &PeerId) -> bool {

@@ -41,14 +41,17 @@ impl GossipDriver {
                     self.handle(InEvent::Command(Command::Join(vec![peer])));
                 }
             }
-            // Others may be within reach.
-            Verdict::AllUnresponsive if !self.neighbors.is_empty() => {
+            // Others may be within reach. On a weak link, the answers are more likely late, and the joins would make them later.
+            Verdict::AllUnresponsive if !self.neighbors.is_empty() && !self.common.peers.own_link().is_weak() => {
                 let others =
                     self.known_peers.iter().map(|(peer, _)| *peer).filter(|peer| !self.neighbors.contains(peer));
                 let others = others.sample(&mut random::rng(), FALLBACK_JOINS);
                 self.handle(InEvent::Command(Command::Join(others)));
             }
             Verdict::AllUnresponsive => {}
+            Verdict::LinkCongested => self.note_congested_link(),
+            Verdict::LinkQuiet => self.test_weak_link(),
+            Verdict::LinkRecovered => self.note_recovered_link(),
         }
     }
 

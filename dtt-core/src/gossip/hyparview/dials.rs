@@ -57,7 +57,8 @@ impl<P: PeerIdentity> Swarm<P> {
             let Some(sent) = SwarmMessage::decode(sent) else { return true };
 
             if is_timer && matches!(sent, SwarmMessage::Shuffle { .. }) {
-                let is_due = self.stability.shuffle_at.is_none_or(|at| at <= now);
+                // A shuffle makes another member dial this node for the answer, and more members learn of this node.
+                let is_due = self.stability.shuffle_at.is_none_or(|at| at <= now) && !self.weakness.is_own;
                 if is_due {
                     self.stability.shuffle_at =
                         Some(now + timers::MAX_SHUFFLE_INTERVAL.min(unchanged * SHUFFLE_BACKOFF));

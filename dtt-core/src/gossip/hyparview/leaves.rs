@@ -31,13 +31,15 @@ pub(crate) enum Role {
     Member,
     /// A full member with a log.
     Keeper,
+    /// A full member whose own link is weak, and that wants only one neighbor.
+    Weak,
     Leaf,
     ReadingLeaf,
 }
 
 impl Role {
     fn is_full_member(self) -> bool {
-        matches!(self, Self::Member | Self::Keeper)
+        matches!(self, Self::Member | Self::Keeper | Self::Weak)
     }
 }
 
@@ -48,6 +50,10 @@ pub(crate) enum Output<P> {
     Send(P, Message<P>, Role),
     /// It comes before the `NeighborUp` of a neighbor outside of the active view, and when a leaf begins or ceases to read.
     Kind(P, NeighborKind),
+    /// Like [`Output::Send`], for a message that is repeated if it gets lost.
+    SendRepairable(P, Message<P>, Role),
+    /// If a burst to this neighbor shows that this node's link is fast, the driver calls [`Overlay::release_weak_neighbors`].
+    TestLink(P),
 }
 
 /// A node's active view, and its neighbors outside of that.
@@ -55,7 +61,7 @@ pub(crate) enum Output<P> {
 pub(crate) struct Overlay<P> {
     pub(crate) swarm: Swarm<P>,
     /// `None` on a topic of protocol version 1, which has no leaves.
-    role: Option<Role>,
+    pub(super) role: Option<Role>,
     attached: BTreeMap<P, Attached>,
     /// The one full member among them with which this leaf stays.
     host: Option<P>,
@@ -69,7 +75,7 @@ pub(crate) struct Overlay<P> {
     refusals: Vec<P>,
     /// The last member that had no room for this leaf. While that member lives, other leaves are no substitute for a host.
     full_member: Option<P>,
-    outputs: Vec<Output<P>>,
+    pub(super) outputs: Vec<Output<P>>,
 }
 
 #[derive(Debug)]
@@ -131,6 +137,9 @@ impl<P: PeerIdentity> Overlay<P> {
 
     /// Handles any event but a message that states its sender's role.
     pub(crate) fn handle(&mut self, mut event: InEvent<P>, now: Instant) {
+        if self.refuses_neighbor(&event) {
+            return;
+        }
         match &mut event {
             InEvent::RecvMessage(from, message) if self.attached.contains_key(from) => {
                 match SwarmMessage::decode(message) {
@@ -174,7 +183,7 @@ impl<P: PeerIdentity> Overlay<P> {
     }
 
     /// Handles a message that states its sender's role.
-    pub(crate) fn receive(&mut self, from: P, message: Message<P>, theirs: Role, now: Instant) {
+    pub(super) fn receive_with_role(&mut self, from: P, message: Message<P>, theirs: Role, now: Instant) {
         let is_outside = self.role.is_some() && !self.swarm.is_neighbor(&from);
         let has_room = self.attached.len() < probe::limit("leaves", MAX_LEAVES) || self.attached.contains_key(&from);
 
@@ -327,7 +336,7 @@ impl<P: PeerIdentity> Overlay<P> {
         self.outputs.extend(data.clone().map(|data| Output::Swarm(OutEvent::PeerData(peer, data))));
         let before = self.attached.insert(peer, Attached { role, data }).map(|it| it.role);
         let kind = match role {
-            Role::Member | Role::Keeper => NeighborKind::Host,
+            Role::Member | Role::Keeper | Role::Weak => NeighborKind::Host,
             Role::Leaf => NeighborKind::Leaf,
             Role::ReadingLeaf => NeighborKind::ReadingLeaf,
         };
@@ -366,7 +375,11 @@ impl<P: PeerIdentity> Overlay<P> {
         if let Some(role) = self.role.filter(|_| self.is_leaf()) {
             self.stated.insert(to, role);
         }
-        self.send(to, &SwarmMessage::Join { data: Some(self.swarm.data.clone()) });
+        let join = SwarmMessage::Join { data: Some(self.swarm.data.clone()) };
+        let role = if self.swarm.weakness.is_own { Some(Role::Weak) } else { self.role };
+        if let Some((join, role)) = join.encode().zip(role) {
+            self.outputs.push(Output::Send(to, join, role));
+        }
     }
 
     fn send(&mut self, to: P, message: &SwarmMessage<P>) {
@@ -375,7 +388,7 @@ impl<P: PeerIdentity> Overlay<P> {
         }
     }
 
-    fn send_plain(&mut self, to: P, message: &SwarmMessage<P>) {
+    pub(super) fn send_plain(&mut self, to: P, message: &SwarmMessage<P>) {
         self.outputs.extend(message.encode().map(|message| Output::Swarm(OutEvent::SendMessage(to, message))));
     }
 }

@@ -12,6 +12,7 @@ mod leaves;
 mod messages;
 #[cfg(test)]
 mod tests;
+mod weak;
 
 use std::sync::{
     Arc,
@@ -28,6 +29,7 @@ use self::{
     dials::Stability,
     draw::{Steered, draw},
     messages::{Priority, SwarmMessage},
+    weak::Weakness,
 };
 use super::timers;
 use crate::base::platform::time::Instant;
@@ -73,6 +75,7 @@ pub struct Swarm<P> {
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
     stability: Stability,
+    weakness: Weakness<P>,
     /// How to reach this node.
     data: PeerData,
 }
@@ -111,6 +114,7 @@ impl<P: PeerIdentity> Swarm<P> {
             evicted_by: Vec::new(),
             lists: (0, None),
             stability: Stability::default(),
+            weakness: Weakness::default(),
             data,
         }
     }
@@ -126,6 +130,10 @@ impl<P: PeerIdentity> Swarm<P> {
             self.data = data.clone();
         }
         self.note_loss(&event, received.as_ref());
+        // Only the joins of ordinary members are forwarded.
+        if let Some(SwarmMessage::ForwardJoin { peer: (peer, _), .. }) = &received {
+            self.weakness.note_peer(*peer, false);
+        }
 
         let is_list = matches!(received, Some(SwarmMessage::ShuffleReply { .. }));
         let mut replying_to = None;
@@ -214,7 +222,9 @@ impl<P: PeerIdentity> Swarm<P> {
                 // The same order as in the state machine.
                 let index = self.neighbors.iter().position(|neighbor| neighbor.peer == *peer);
                 index.map(|index| self.neighbors.swap_remove(index));
+                self.weakness.note_lost_neighbor(peer);
             }
+            OutEvent::SendMessage(to, message) if self.spares_weak_link(*to, message, now) => return false,
             OutEvent::SendMessage(to, message)
                 if matches!(SwarmMessage::decode(message), Some(SwarmMessage::Neighbor { .. })) =>
             {

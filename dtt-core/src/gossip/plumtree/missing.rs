@@ -9,7 +9,7 @@ use super::{
     message::{Id, MAX_PUSH},
     seen::{Key, key},
 };
-use crate::gossip::timers;
+use crate::{base::congestion::slow_time, gossip::timers};
 
 /// Further announcements are ignored.
 const MAX_MISSING: usize = 1 << 15;
@@ -76,7 +76,7 @@ impl<P: Copy + Eq> Missing<P> {
         let payload = payload.min(MAX_PUSH) as u32;
         if payload >= self.pushed.0 || now >= self.pushed.1 + timers::GRAFT_PERIOD {
             self.pushed = (payload, now);
-            self.queues[0].timeout = timers::GRAFT_WAIT + timers::PUSH_TIME_PER_BYTE * payload;
+            self.queues[0].timeout = timers::GRAFT_WAIT + slow_time(payload as usize);
         }
     }
 

@@ -24,7 +24,7 @@ use crate::{
         connection::{Connection, SendStream},
         overload::timeout_in_steps,
         probe, random,
-        silence::MIN_PROGRESS,
+        silence::is_progress,
         sync::Unpoisoned,
         time::{Instant, sleep, timeout_at},
     },
@@ -154,11 +154,9 @@ impl Control {
     async fn connect(&self, peer: EndpointId, policy: Policy) -> Result<Established, StreamError> {
         let established = match self.peers.connection_to(&peer) {
             None if policy.dials => {
-                timeout_in_steps(
-                    timers::CONTROL_DIAL_TIMEOUT,
-                    tunneling::connect_or_tunnel(&self.peers, peer, &self.auth),
-                )
-                .await?
+                self.peers.turn(peer).await;
+                let limit = self.peers.own_link().patience(timers::CONTROL_DIAL_TIMEOUT);
+                timeout_in_steps(limit, tunneling::connect_or_tunnel(&self.peers, peer, &self.auth)).await?
             }
             established => established,
         };
@@ -222,8 +220,7 @@ impl Exchange {
             tokio::select! {
                 frame = timeout_at(deadline, next) => {
                     let before = std::mem::replace(&mut buffered, self.frames.read_buffer().len());
-                    let is_arriving = buffered >= before + MIN_PROGRESS as usize;
-                    if frame.is_ok() || !is_arriving {
+                    if frame.is_ok() || !is_progress(before as u64, buffered as u64) {
                         break frame?.transpose()?;
                     }
                     deadline = Instant::now() + self.policy.frame_timeout;

@@ -18,7 +18,7 @@ use super::{
     newest::NewestRequests,
     request::{ControlRequest, FollowUp, Policy, ResponseBody},
 };
-use crate::base::silence::MIN_PROGRESS;
+use crate::base::silence::is_progress;
 use crate::peers::{
     framing::{Frames, StreamError},
     stream_auth::{Header, Proofs, StreamAuth},
@@ -54,10 +54,10 @@ fn with_progress(mut frames: Frames) -> impl Stream<Item = std::io::Result<Bytes
     stream::poll_fn(move |cx| {
         loop {
             let polled = frames.poll_next_unpin(cx);
-            let buffered = frames.read_buffer().len();
+            let buffered = frames.read_buffer().len() as u64;
             match polled {
                 Poll::Ready(Some(Ok(frame))) if frame.is_empty() => {}
-                Poll::Pending if buffered < reported + MIN_PROGRESS as usize => return Poll::Pending,
+                Poll::Pending if !is_progress(reported, buffered) => return Poll::Pending,
                 polled => {
                     reported = buffered;
                     return if polled.is_pending() { Poll::Ready(Some(Ok(BytesMut::new()))) } else { polled };

@@ -5,6 +5,7 @@
 //!
 //! A feature declares a [`ControlRequest`], registers its handler with [`Handlers`], and calls it through [`Control`].
 
+mod burst;
 mod client;
 mod handlers;
 mod newest;

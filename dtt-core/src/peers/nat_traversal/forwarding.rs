@@ -14,7 +14,7 @@ use super::{
     tunneling::{self, MAX_PACKET, Tunnel, packets, until, write_packets},
 };
 use crate::{
-    base::{connection::SendStream, sync::Unpoisoned, task, time::Instant},
+    base::{congestion::Congestion, connection::SendStream, sync::Unpoisoned, task, time::Instant},
     peers::{
         control::{FindTopic, open_stream},
         established::Established,
@@ -109,6 +109,11 @@ impl Forwarder {
             };
         }
 
+        // A handshake's packets would cross this node's link even if they were ignored, so the tunnel itself waits for the turn.
+        if self.peers.connection_to(&other).is_none() && !self.peers.own_link().try_urgent_turn(Some(other)) {
+            return Err(StreamError::Refused("this node's link is busy"));
+        }
+
         let proof = auth
             .header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))
             .ok_or(StreamError::Unauthenticated)?;
@@ -137,14 +142,22 @@ impl Forwarder {
             return Err(StreamError::NotConnected);
         };
 
+        // A weak target takes one handshake at a time. The requests of all who wait for their turn would fill its link.
+        if self.peers.has_just_refused_tunnel(&target) {
+            return Err(StreamError::Refused("the target is busy"));
+        }
+
         let _used = self.peers.usage().using(target);
         let _tunnel = [dialer, target].map(|end| self.peers.usage().tunnel(end));
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
         let (mut onward, mut back) =
             open_stream(&self.peers, &connection, auth, &request, timers::TUNNEL_OPEN_TIMEOUT, MAX_PACKET).await?;
 
-        let proof = Header::try_from(&read_frame(&mut back, timers::TUNNEL_OPEN_TIMEOUT).await?[..])
-            .or(Err(StreamError::Malformed))?;
+        let answer = read_frame(&mut back, timers::TUNNEL_OPEN_TIMEOUT).await;
+        if answer.is_err() && connection.delays().is_some_and(|it| it.congestion() == Congestion::Congested) {
+            self.peers.note_refused_tunnel(&target);
+        }
+        let proof = Header::try_from(&answer?[..]).or(Err(StreamError::Malformed))?;
         let proofs = Proofs::new(&connection);
         if !self.proves(&proof, &proofs, auth) {
             return Err(StreamError::Unauthenticated);

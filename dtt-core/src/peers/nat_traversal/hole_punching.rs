@@ -68,7 +68,9 @@ impl HolePuncher {
                     }
                 }
                 Step::Dial(dialer, address) => {
-                    if dialer != me && dials.len() < MAX_PENDING && self.connection(&dialer).is_none() {
+                    let is_wanted = dialer != me && dials.len() < MAX_PENDING && self.connection(&dialer).is_none();
+                    // Both dials have to be under way at once, so this one is not worth a wait for its turn.
+                    if is_wanted && self.peers.own_link().try_urgent_turn(Some(dialer)) {
                         tracing::debug!(target: "dtt::node", peer = %dialer.fmt_short(), "dialing back");
                         self.addresses.may_be_at(EndpointAddr::new(dialer).with_ip_addr(address));
                         dials.push(self.peers.dial(dialer, DialPriority::Waiting));

@@ -60,7 +60,8 @@ pub(crate) async fn connect(peers: &Peers, peer: EndpointId, auth: &StreamAuth) 
 pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Established> {
     let tunneled = async {
         loop {
-            sleep_in_steps(timers::TUNNEL_AFTER).await;
+            peers.turn(peer).await;
+            sleep_in_steps(peers.own_link().patience(timers::TUNNEL_AFTER)).await;
             peers.dial_by(peer, DialRoute::Tunnel, || dial(peers.clone(), peer, auth.clone()).boxed()).await;
         }
     };

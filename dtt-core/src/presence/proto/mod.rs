@@ -529,6 +529,25 @@ impl Members {
         self.records.get(member).is_some_and(|entry| entry.record.left || is_lost(&entry.record))
     }
 
+    /// Whether a member is present, and a dial to it crosses a weak link at either end.
+    #[cfg(feature = "net")]
+    pub(crate) fn is_behind_weak_link(&self, member: &PeerId) -> bool {
+        let is_weak = self.own.is_weak || self.records.get(member).is_some_and(|entry| entry.record.is_weak);
+        is_weak && self.has_witness(member)
+    }
+
+    /// Whether a present member lists this one as its neighbor. A weak member's own record may be seconds behind.
+    #[cfg(feature = "net")]
+    pub(crate) fn has_witness(&self, member: &PeerId) -> bool {
+        let mut present = self.reached.members.iter().filter_map(|id| self.records.get(id));
+        present.any(|entry| entry.record.neighbors.contains(member))
+    }
+
+    #[cfg(feature = "net")]
+    pub(crate) fn is_own_link_weak(&self) -> bool {
+        self.own.is_weak
+    }
+
     /// The next output.
     pub fn next_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()

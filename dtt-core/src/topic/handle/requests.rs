@@ -142,7 +142,7 @@ impl Topic {
         let Features { gossip, control, presence, requests, .. } = features;
         // If the topic closes, the caller cancels this.
         let _ = self.resumed().await;
-        let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
+        let locate = presence.prepare_dial(gossip, member);
         let max_size = self.max_message_size();
         let span = self.inner.parts.span.clone();
         let response = send_request(control, &requests.windows, member, liveness, content, max_size, locate);

@@ -1,7 +1,7 @@
 //! Lets a short message leave at once under BBR.
 //!
 //! BBR sizes its window and its pace by what a path has carried, so a quiet path ends up with a window of four packets. A message of 11 kB
-//! then takes two round trips, and the test of a node's own link (`delivery/bandwidth.rs`) takes every link for a weak one. So a sender
+//! then takes two round trips, and the test of a node's own link (`peers/control/burst.rs`) takes every link for a weak one. So a sender
 //! that has run out of data may send the initial window at once, as a new connection may (RFC 9002, 7.7). BBR alone governs what follows.
 
 /// The pacer sends in bursts of at most 10 ms.

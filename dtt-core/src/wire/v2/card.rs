@@ -10,6 +10,7 @@ const SIGNED: &[u8] = b"dtt/2 member";
 const SIGNATURE: usize = 64;
 /// The most bytes that postcard takes for the length of a list in a card.
 const LIST_LENGTH: usize = 2;
+const WEAK: &[u8] = &[1];
 
 /// The first bytes of a member's id.
 pub(crate) type IdPrefix = [u8; 4];
@@ -40,6 +41,9 @@ pub struct Card {
     pub lost: Vec<([u8; 32], u64, u64)>,
     /// Whether it has set a request handler.
     pub serves: bool,
+    /// Whether its link is so weak that a dial may have to wait for its turn. On the wire, this follows the further neighbors.
+    #[serde(skip)]
+    pub is_weak: bool,
 }
 
 impl Card {
@@ -61,9 +65,12 @@ impl Card {
     pub(crate) fn sign_with(&self, topic: &TopicId, key: &SigningKey, further: &[IdPrefix]) -> Bytes {
         // Numbers, text and bytes always encode into memory.
         let mut rest = postcard::to_allocvec(self).unwrap_or_default();
-        if !further.is_empty() {
-            let room = Self::MAX_BYTES.saturating_sub(SIGNATURE + rest.len() + LIST_LENGTH) / size_of::<IdPrefix>();
+        let weakness: &[u8] = if self.is_weak { WEAK } else { &[] };
+        if !further.is_empty() || self.is_weak {
+            let taken = SIGNATURE + rest.len() + LIST_LENGTH + weakness.len();
+            let room = Self::MAX_BYTES.saturating_sub(taken) / size_of::<IdPrefix>();
             rest.extend(postcard::to_allocvec(&further[..further.len().min(room)]).unwrap_or_default());
+            rest.extend(weakness);
         }
         let signature = key.sign(&signed(topic, &rest));
         [&signature.to_bytes()[..], &rest].concat().into()
@@ -87,7 +94,8 @@ impl Card {
     /// Also returns what [`Card::sign_with`] has appended.
     fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (_, rest) = bytes.split_first_chunk::<SIGNATURE>().filter(|_| bytes.len() <= Self::MAX_BYTES)?;
-        let (card, rest): (Self, _) = postcard::take_from_bytes(rest).ok()?;
+        let (mut card, rest): (Self, _) = postcard::take_from_bytes(rest).ok()?;
+        card.is_weak = postcard::take_from_bytes::<Vec<IdPrefix>>(rest).is_ok_and(|(_, end)| end.starts_with(WEAK));
         let fits = card.nick.len() <= Self::MAX_NICK
             && card.status.len() <= Self::MAX_STATUS
             && card.neighbors.len() <= Self::MAX_NEIGHBORS;
@@ -126,6 +134,17 @@ mod tests {
             neighbors: vec![[2; 32]],
             lost: vec![([4; 32], 5, 6)],
             ..Card::default()
+        }
+    }
+
+    #[test]
+    fn a_card_says_that_its_member_is_weak_behind_the_further_neighbors() {
+        let (key, topic) = (SigningKey::from_bytes(&[1; 32]), TopicId::from_hash(&[9; 32]));
+        for (is_weak, count) in [(true, 0), (true, 2), (true, 2000), (false, 2)] {
+            let card = Card { is_weak, ..card(&key) };
+            let bytes = card.sign_with(&topic, &key, &vec![[1; 4]; count]);
+            assert_eq!(Card::from_bytes(&topic, &bytes), Some(card));
+            assert_eq!(Card::further_neighbors(&bytes).len().min(2), count.min(2));
         }
     }
 

@@ -151,6 +151,7 @@ fn each_field_of_a_presence_record_keeps_its_place() {
         address: vec![14],
         lost: vec![([4; 32], 15, 16)],
         serves: true,
+        is_weak: false,
     };
     let fields = [&member[..], &[11, 12, 0, 3], b"Ada", &[1, 13, 1], &[3; 32], &[1, 14, 1], &[4; 32], &[15, 16, 1]];
 

@@ -335,6 +335,11 @@ impl End {
         })
     }
 
+    /// The handshake measures the first round trip, of which weak links have taken this much.
+    pub(super) fn set_first_queue(&self, queue: Duration) {
+        lock(&self.own.round_trips).smoothed_queue = queue;
+    }
+
     fn send(&self, packet: Packet) {
         if !self.own.is_closed() {
             self.peer.accept(&self.own, packet);

@@ -89,6 +89,15 @@ pub(super) struct Socket {
     pub(super) accepted: Inbound<Connection>,
 }
 
+/// Decides whether a dial gets an answer now.
+pub(super) struct DialFilter(pub(super) Box<dyn Fn() -> bool + Send + Sync>);
+
+impl std::fmt::Debug for DialFilter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("DialFilter")
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct SocketState {
     pub(super) status: Status,
@@ -96,6 +105,7 @@ pub(super) struct SocketState {
     pub(super) connections: Vec<Box<dyn WeakTransport>>,
     pub(super) nat: Option<Nat>,
     pub(super) tamper: Option<Arc<dyn Tamper>>,
+    pub(super) dial_filter: Option<DialFilter>,
     /// Bytes of streams that have arrived.
     pub(super) received: u64,
     /// When it last dialed each machine.
@@ -112,6 +122,7 @@ impl Socket {
             connections: Vec::new(),
             nat: None,
             tamper: None,
+            dial_filter: None,
             received: 0,
             dialed: BTreeMap::new(),
             forwarders: BTreeMap::new(),

@@ -23,8 +23,9 @@ use super::{
     disk::Disk,
     handle::Handle,
     lock,
-    network::{Lookup, Nat, Network, Socket, Status},
+    network::{DialFilter, Lookup, Nat, Network, Socket, Status},
     tampering::Tamper,
+    weak_link::PACKET,
 };
 
 /// When each simulation begins: 2027-01-15.
@@ -34,6 +35,12 @@ const DHT_VALUES: usize = 3;
 /// The flights of a handshake, and the turns of the processor that each of them takes.
 const HANDSHAKE_FLIGHTS: usize = 3;
 const TURNS_PER_FLIGHT: u32 = 20;
+/// What a connection costs on a weak link, as measured with iroh 1.7: about 40 kB in both directions together, before any stream's data.
+const FIRST_FLIGHT_BYTES: usize = 2400;
+const ANSWER_BYTES: usize = 4800;
+const NO_MACHINE: usize = usize::MAX;
+const PROBES: usize = 13;
+const PROBE_INTERVAL: Duration = Duration::from_millis(40);
 
 thread_local! {
     /// The time and the machine of the task that was polled last, for the engine's logging.
@@ -122,9 +129,22 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         if let Some(distance) = distance.filter(|distance| !distance.is_zero()) {
             sleep(2 * distance).await;
         }
+        let mut is_ignored = false;
+        let mut first_queue = Duration::ZERO;
         if let Some(server) = network.listener(&peer) {
-            pass_handshake(network, client.machine, server.machine).await;
-            pass_handshake(network, server.machine, client.machine).await;
+            let began = tokio::time::Instant::now();
+            let is_tunneled = client.reaches(&server, true) && lock(&client.state).forwarders.contains_key(&peer);
+            let is_direct = client.knock(&server) && client.reaches(&server, false);
+            // A carrier's NAT drops a packet before it reaches the phone's downlink.
+            let last = if is_direct || is_tunneled { server.machine } else { NO_MACHINE };
+            pass_handshake(network, client.machine, last, FIRST_FLIGHT_BYTES).await;
+            let is_filtered = || lock(&server.state).dial_filter.as_ref().is_some_and(|admits| !admits.0());
+            is_ignored = is_direct && !is_tunneled && is_filtered();
+            if (is_direct || is_tunneled) && !is_ignored {
+                pass_handshake(network, server.machine, client.machine, PACKET).await;
+                first_queue = began.elapsed();
+                pass_handshake(network, server.machine, client.machine, ANSWER_BYTES - PACKET).await;
+            }
         }
         for _ in 0..HANDSHAKE_FLIGHTS {
             network.processor.work(TURNS_PER_FLIGHT).await;
@@ -132,13 +152,15 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         let own = lock(&client.state).endpoint?;
         if let Some(server) = network.listener(&peer).filter(|server| lock(&server.state).endpoint.is_some()) {
             let is_direct = client.knock(&server) && client.reaches(&server, false);
-            if is_direct || client.reaches(&server, true) {
+            if !is_ignored && (is_direct || client.reaches(&server, true)) {
                 // iroh leaves a tunnel if one end is reachable. Here that takes no time.
                 let is_tunneled = !is_direct && [&client, &server].iter().all(|end| lock(&end.state).nat.is_some());
                 let [client_end, server_end] = End::pair([(client.clone(), own), (server.clone(), peer)], is_tunneled);
                 lock(&client.state).connections.push(client_end.downgrade());
                 lock(&server.state).connections.push(server_end.downgrade());
+                client_end.set_first_queue(first_queue);
                 server.accepted.push(server_end);
+                tokio::spawn(probe_paths(network.clone(), client.machine, server.machine));
                 lock(&network.state).traffic.connections += 1;
                 lock(&network.state).failures[attempt] = None;
                 return Some(client_end);
@@ -151,10 +173,24 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
 }
 
 /// Waits until one end's packets of a handshake have passed the weak links on their way.
-async fn pass_handshake(network: &Network, from: usize, to: usize) {
-    const HANDSHAKE_BYTES: usize = 2400;
+async fn pass_handshake(network: &Network, from: usize, to: usize, bytes: usize) {
     for line in network.weak_lines(from, to) {
-        tokio::time::sleep_until(line.occupy_for_handshake(HANDSHAKE_BYTES)).await;
+        tokio::time::sleep_until(line.occupy_for_handshake(bytes)).await;
+    }
+}
+
+/// iroh probes the paths of each new connection, and most probes and their answers are padded.
+async fn probe_paths(network: Arc<Network>, client: usize, server: usize) {
+    let lines = [network.weak_lines(client, server), network.weak_lines(server, client)].concat();
+    if lines.is_empty() {
+        return;
+    }
+    for _ in 0..PROBES {
+        sleep(PROBE_INTERVAL).await;
+        for line in &lines {
+            line.wait_for_room().await;
+            line.occupy_for_handshake(PACKET);
+        }
     }
 }
 
@@ -204,6 +240,10 @@ impl Host for Process {
             None => lock(&self.socket.state).forwarders.remove(&peer),
         };
         self.network.changed.send_replace(());
+    }
+
+    fn filter_dials(&self, admits: Box<dyn Fn() -> bool + Send + Sync>) {
+        lock(&self.socket.state).dial_filter = Some(DialFilter(admits));
     }
 
     fn accept(&self) -> BoxFuture<'static, Option<Connection>> {

@@ -49,4 +49,5 @@ mod traffic;
 mod trimmed;
 mod values;
 mod weak_links;
+mod weak_members;
 mod world;

@@ -213,6 +213,9 @@ enum Interruption {
     Suspension,
 }
 
+/// What a new connection costs in one direction.
+const CONNECTION_BYTES: usize = 22_000;
+
 /// About 90 kB have come at the interruption. Only unfinished pieces, what was in the queue, and the new handshakes may come twice.
 #[test]
 fn an_interrupted_download_goes_on_where_it_stopped() {
@@ -222,7 +225,7 @@ fn an_interrupted_download_goes_on_where_it_stopped() {
             for interruption in [Interruption::Outage, Interruption::Pause, Interruption::Suspension] {
                 let received = bytes_of_download(&mut world, case, Some(interruption)).await;
                 println!("{interruption:?}, {case:?}: {received} bytes in place of {undisturbed}");
-                assert!(received < undisturbed + 60_000);
+                assert!(received < undisturbed + 55_000 + CONNECTION_BYTES);
             }
         }
     });

@@ -70,6 +70,8 @@ pub(crate) struct Watch {
     /// The mode that the peer was last sent.
     pub(crate) ack_mode: AckMode,
     pub(crate) upload: Upload,
+    /// Whether it began before the peer became a neighbor, and has to be renewed when it has reconciled.
+    pub(crate) is_provisional: bool,
     /// Whether the log had no message of this node when the request was made.
     pub(crate) has_nothing_to_upload: bool,
     /// Whether the peer's disk is full, so that it downloads messages without settling them.

@@ -173,7 +173,7 @@ impl Replica {
         }
         let is_waiting = |id: &SessionId| self.index.sessions.get(id).is_some_and(|it| !it.waiting.is_empty());
         self.unadvertised.retain(|id| !written.contains(id) || is_waiting(id));
-        self.advertise_by(self.now + ms(timers::FAR_WAIT));
+        self.advertise_by(self.now + ms(timers::ADVERTISEMENT_DELAY));
     }
 
     /// Takes in a neighbor's changes of the directory.

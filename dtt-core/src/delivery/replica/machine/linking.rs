@@ -29,7 +29,7 @@ impl Replica {
             link.shorten_backoff();
         }
         if self.links.get(&peer).is_some_and(|link| !link.is_neighbor()) {
-            self.restart(peer);
+            self.restart_as_neighbor(peer);
         }
         let stamp = self.links.tick();
         self.links.open(peer).become_neighbor(stamp);
@@ -41,6 +41,22 @@ impl Replica {
             self.visit_keepers();
         }
         self.run_by(now);
+    }
+
+    /// On a weak link, the answers that are under way are kept. New ones would wait behind them, and a short `sync` has no time for that.
+    fn restart_as_neighbor(&mut self, peer: PeerId) {
+        if !self.routes.own_link.is_weak {
+            return self.restart(peer);
+        }
+
+        let link = self.links.open(peer);
+        let is_connecting = link.is_connecting();
+        if let Some(watch) = link.watch_mut().filter(|_| is_connecting) {
+            watch.is_provisional = true;
+        } else {
+            self.renew_watch(peer);
+            self.links.begin_generation(&peer);
+        }
     }
 
     pub(crate) fn remove_neighbor(&mut self, peer: PeerId, departure: Departure) {
@@ -110,7 +126,9 @@ impl Replica {
         if link.is_needed(self.now) || self.demand.writers.contains(peer) {
             reasons.insert(Reason::Call);
         }
-        if link.is_connecting() {
+        // On a weak link, a dial may still be waiting for its turn, and costs more than its result is worth.
+        let is_costly = self.routes.own_link.is_weak && link.state() == LinkState::Dialing;
+        if link.is_connecting() && !is_costly {
             reasons.insert(Reason::Dial);
         }
         reasons
@@ -119,11 +137,21 @@ impl Replica {
     /// Closes the links that have no reason left, and begins the watches that are due.
     pub(super) fn maintain_links(&mut self) {
         let now = self.now;
+        let is_outdated = |link: &Link| link.is_reconciled() && link.watch().is_some_and(|it| it.is_provisional);
+        for peer in self.links.active_peers(is_outdated) {
+            self.renew_watch(peer);
+        }
+
         let is_steady = |link: &Link| link.is_neighbor() && link.watch().is_some() && link.fetch.want.is_none();
         for peer in self.links.active_peers(|link| !is_steady(link) && (link.is_neighbor() || !self.is_paused)) {
             if self.reasons(&peer).is_empty() {
                 self.close_link(peer);
                 continue;
+            }
+
+            let is_dialing = self.links.get(&peer).is_some_and(|it| it.watch().is_some() && !it.is_connected());
+            if is_dialing && self.routes.own_link.is_full && self.can_wait(&peer) {
+                self.renew_watch(peer);
             }
 
             let link = self.links.open(peer);
@@ -138,6 +166,10 @@ impl Replica {
                     self.run_by(watch_at);
                     continue;
                 }
+                if self.postpones_dial(&peer) {
+                    self.run_by(now + ms(timers::REVISIT_INTERVAL));
+                    continue;
+                }
                 let task = self.new_task(peer);
                 let round = self.links.clock();
                 self.links.open(peer).dial(task.number, round);
@@ -147,6 +179,25 @@ impl Replica {
                 self.run_by(now + ms(timers::LINK_LINGER));
             }
         }
+    }
+
+    /// A dial that can wait begins only while this node's link has room. On a weak link, such dials begin one after the other.
+    fn postpones_dial(&self, peer: &PeerId) -> bool {
+        let own_link = self.routes.own_link;
+        let is_dialing = |link: &Link| link.watch().is_some() && link.is_connecting();
+        let is_busy = own_link.is_full || (own_link.is_weak && self.links.any_active(is_dialing));
+        is_busy && self.can_wait(peer)
+    }
+
+    /// Whether no call, gap or subscriber needs a peer. A log reconciles with each keeper at some time, for example.
+    fn can_wait(&self, peer: &PeerId) -> bool {
+        let has_calls = !self.confirms.is_empty() || !self.syncs.is_empty() || !self.value_calls.is_empty();
+        let has_demand =
+            self.demand.awaits_keepers || self.demand.awaits_named_keepers || self.demand.writers.contains(peer);
+        let lacks_history = self.history.as_ref().is_some_and(|it| it.needs_listed_keepers(&self.sources()));
+        let is_reading = lacks_history || self.search.is_running() || self.scheduler.is_asking_far();
+        let is_neighbor = self.links.get(peer).is_some_and(Link::is_neighbor);
+        !(has_calls || has_demand || is_reading || is_neighbor)
     }
 
     /// The watch of a peer's messages has ended, or is given up.

@@ -76,7 +76,7 @@ impl Replica {
             if session.waiting.contains_key(&number) {
                 self.unadvertised.insert(id);
             }
-            self.advertise_by(now + ms(timers::FAR_WAIT));
+            self.advertise_by(now + ms(timers::ADVERTISEMENT_DELAY));
         }
         is_new
     }

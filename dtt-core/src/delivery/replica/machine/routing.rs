@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Replica;
 use crate::{
     base::{
-        congestion::Congestion,
+        congestion::{Congestion, LinkState, slow_time},
         ids::{PeerId, SessionId},
         probe,
     },
@@ -20,15 +20,17 @@ use crate::{
     wire::v2::replication::{Fetcher, Route},
 };
 
-/// A node that receives more in one interval, 256 kB a second, has no use for another source.
-const FAST_BYTES: u64 = 128_000;
+/// Several slow sources together can exceed the rate of one.
+const FAST_FACTOR: u32 = 3;
 
 impl Replica {
     /// The peers whose paths the driver has to measure before [`Replica::choose_sources`]. The node has received `total` bytes so far.
     pub(crate) fn paths_to_measure(&self, total: u64) -> Vec<PeerId> {
         let Some((due_at, before)) = self.routes.interval else { return Vec::new() };
         let is_due = due_at <= self.now || self.routes.has_news;
-        if !is_due || self.is_paused || total - before >= FAST_BYTES {
+        // A node that receives so fast has no use for another source.
+        let is_fast = slow_time((total - before) as usize) >= FAST_FACTOR * timers::DOWNLOAD_REPORT_INTERVAL;
+        if !is_due || self.is_paused || is_fast {
             return Vec::new();
         }
         self.links.active_peers(|link| !link.is_leaf() || !link.fetch.claims.is_empty())
@@ -66,32 +68,32 @@ impl Replica {
         }
     }
 
-    /// Begins a burst if another peer seems to be a better source than a congested one. A result is renewed before it expires.
+    /// Asks for a burst if another peer seems to be a better source than a congested one.
     fn test_own_link(&mut self) {
         let now = self.now;
-        let is_known = self.routes.is_own_link_fast(now + 2 * ms(timers::CONGESTION_MEMORY));
-        let is_too_soon = self.routes.burst_at.is_some_and(|at| now < at + ms(timers::CONGESTION_MEMORY));
         let authors = Vec::from_iter(self.awaited_sessions().iter().map(|id| id.author));
         let has_congested_author =
             authors.iter().filter_map(|author| self.links.get(author)).any(|link| link.fetch.path.is_congested(now));
         let is_congested_source = |link: &Link| link.fetch.path.is_congested(now) && !link.fetch.claims.is_empty();
-        if is_known || is_too_soon || !(has_congested_author || self.links.any_active(is_congested_source)) {
+        if self.routes.own_link.is_weak || !(has_congested_author || self.links.any_active(is_congested_source)) {
             return;
         }
 
         let is_clear = |link: &Link| link.fetch.path.is_clear(now) && !link.is_leaf();
         if let Some(peer) = self.links.active_peers(is_clear).pop() {
-            self.routes.burst_at = Some(now);
             let task = self.new_task(peer);
             self.actions.push_back(Action::Burst(task));
         }
     }
 
-    pub(crate) fn note_burst(&mut self, is_fast: bool) {
-        if is_fast {
-            self.routes.fast_until = self.now + ms(timers::FAST_LINK_MEMORY);
+    pub(crate) fn set_own_link(&mut self, own_link: LinkState) {
+        let before = std::mem::replace(&mut self.routes.own_link, own_link);
+        if own_link.is_fast && !before.is_fast {
             self.routes.has_news = true;
             self.run_by(self.now);
+        }
+        if own_link.is_full && self.links.has_reconciled_keeper() {
+            self.upload_seen_at = self.now;
         }
     }
 

@@ -40,13 +40,13 @@ impl Replica {
     pub(super) fn note_stored_by(&mut self, peer: &PeerId, have: &Have) {
         let Some((_, host)) = self.keeping_host().filter(|(host, _)| *host == peer) else { return };
         if !ledger::unacknowledged(host, &have.id, &have.confirmed).is_empty() {
-            self.host_stored_at = self.now;
+            self.upload_seen_at = self.now;
         }
     }
 
-    /// A call does not wait in vain while the host is storing a backlog. Further keepers would only share the leaf's uplink.
+    /// A call does not wait in vain while a keeper is fetching a backlog. Further keepers would only share this node's uplink.
     pub(super) fn has_waited_in_vain(&self, since: Millis) -> bool {
-        self.now >= since.max(self.host_stored_at) + self.neighbor_patience()
+        self.now >= since.max(self.upload_seen_at) + self.neighbor_patience()
     }
 
     pub(super) fn ask_all_keepers(&mut self) {

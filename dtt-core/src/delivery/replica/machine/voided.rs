@@ -29,7 +29,7 @@ impl Replica {
         }
         // Logs behind weaker members have given the message up. An advertisement makes them visit.
         if has_changed && !is_voided && self.has_weaker_neighbor {
-            self.advertise_by(self.now + ms(timers::FAR_WAIT));
+            self.advertise_by(self.now + ms(timers::ADVERTISEMENT_DELAY));
         }
     }
 

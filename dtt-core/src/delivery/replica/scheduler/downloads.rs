@@ -1,6 +1,21 @@
 //! Whom a payload is asked of, and when its download ends. The Haves say who holds the message, and who may still be downloading it.
 //!
-//! A download that ends leaves an ordinary gap.
+//! Each download polls [`Run::plan_download`] at every tick. That call answers three questions: whether to dial distant members, whether to
+//! give up, and how many requests each peer gets. The first two depend on *silence*: the time in which no bytes have come, and no neighbor
+//! has had a route to the message. A download that ends leaves an ordinary gap.
+//!
+//! For example, a phone with 8 kB/s publishes a photo. A reader's only neighbor is the keeper, which fetches the photo from the phone:
+//!
+//! | time | what the reader sees | what its download does |
+//! |---|---|---|
+//! | 0 s | The envelope comes from the keeper. | It asks the keeper, which may soon have pieces. |
+//! | 0.5 s | The keeper announces a route. | It waits. There is no silence, so it does not dial the phone. |
+//! | 2 s, 4 s, ... | The keeper passes a piece on. | It takes the piece. |
+//! | 6 s | The keeper dies, and its route ends. | It waits, since a route of 5.5 s still counts for 5.5 s. |
+//! | 12.5 s | A second of silence has passed. | It dials the phone and the other keepers. |
+//! | 13 s | The phone offers the message on a congested path. | It sends the phone one request at a time. |
+//!
+//! If nobody had answered, the download would have ended after the silence that "Downloads" in `spec/replication.md` gives for that case.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -37,9 +52,8 @@ pub(crate) struct Progress {
     /// The time since the last piece, or else since the start.
     pub(crate) idle: Duration,
     pub(crate) has_hashes: bool,
-    /// Whether the payload needs several requests, and whether two of its pieces have come in quick succession.
+    /// Whether the payload needs several requests.
     pub(crate) is_large: bool,
-    pub(crate) is_fast: bool,
     pub(crate) has_pieces: bool,
     /// Whether an open response offers a missing piece.
     pub(crate) is_offered: bool,
@@ -63,8 +77,6 @@ pub(crate) enum Share {
     /// Its path is congested. Further requests would gain nothing, and an interruption would lose a part of a piece on each. It is not
     /// asked for a piece that is late at another peer, since every piece is late.
     One,
-    /// It is asked only while the download has no other request.
-    Alone,
     /// Its path is congested, and is needed for something else. Open requests end.
     None,
 }
@@ -83,14 +95,14 @@ pub(super) struct Clock {
     began: Millis,
     progress_at: Millis,
     polled_at: Millis,
-    /// When bytes last came, or a peer last had a route.
-    expected_at: Millis,
+    /// When bytes last came.
+    bytes_at: Millis,
     /// The numbers whose downloads have polled, and when each did so last. Some of these downloads may have ended.
     polls: BTreeMap<u64, Millis>,
     /// The lowest number whose download is running, and since when it has been the lowest.
     turn: (u64, Millis),
-    /// Whether any of the downloads has been fast.
-    is_fast: bool,
+    /// Whether any of the downloads has got a piece.
+    has_progress: bool,
 }
 
 impl Clock {
@@ -120,6 +132,7 @@ impl Scheduler {
     pub(in crate::delivery::replica) fn note_downloaded(&mut self, now: Millis, id: &SessionId) {
         if let Some(clock) = self.downloads.get_mut(id) {
             clock.progress_at = now;
+            clock.has_progress = true;
         }
     }
 
@@ -133,10 +146,10 @@ impl Scheduler {
             began: now,
             progress_at: now,
             polled_at: now,
-            expected_at: now,
+            bytes_at: now,
             polls: BTreeMap::new(),
             turn: (u64::MAX, now),
-            is_fast: false,
+            has_progress: false,
         });
         clock.polled_at = now;
         clock
@@ -180,6 +193,7 @@ impl Run<'_> {
             session.refusals = (number, progress.refused.clone());
         }
         let isolated_since = isolated_since.filter(|_| !download.has_author_left);
+        let routed_until = self.expected_at(id, number);
         let clock = self.scheduler.download_clock(now, id);
         if !download.is_online && isolated_since.is_some_and(|since| now - since < ms(timers::OFFLINE_TIMEOUT)) {
             clock.began = now;
@@ -191,24 +205,25 @@ impl Run<'_> {
         let is_incomplete = |number| matches!(waiting.get(&number), Some((_, Slot::Incomplete)));
         let is_first = clock.takes_turn(now, number, is_incomplete);
         let turn_age = Duration::from_millis(now.abs_diff(clock.turn.1));
-        clock.is_fast |= progress.is_fast;
-        let is_fast = clock.is_fast;
+        let has_progress = progress.has_pieces || clock.has_progress;
+        clock.has_progress = has_progress;
 
         // Bytes and routes show that pieces are on their way. They could come forever, so they count only for a limited time.
         let awake = now - clock.began.max(self.awake_since).max(arrived);
         let is_trickling = awake.min(ms(progress.idle)).min(now - clock.progress_at) > ms(timers::MAX_TRANSFER_WAIT);
-        if self.links.any_active(|link| link.route_to(&id, number).is_some()) {
-            clock.expected_at = now;
-        }
         if let Some(silent_for) = download.silent_for {
-            clock.expected_at = clock.expected_at.max(now - ms(silent_for));
+            clock.bytes_at = clock.bytes_at.max(now - ms(silent_for));
         }
-        let awake = if is_trickling { awake } else { awake.min(now - clock.expected_at) };
+        let silence = (now - clock.bytes_at.max(routed_until)).max(0);
+        // Members with routes may all be waiting for one stalled holder, while a distant keeper has the payload.
+        let is_stalled = awake.min(now - clock.progress_at) > ms(timers::PIECE_TIMEOUT);
+        let silence_for_dials = if is_stalled { now - clock.bytes_at } else { silence };
+        let awake = if is_trickling { awake } else { awake.min(silence) };
         let idle = awake.min(ms(progress.idle));
         let session_idle = awake.min(now - clock.progress_at);
 
         let is_slow = ms(progress.idle) > ms(timers::FAR_WAIT);
-        if is_slow {
+        if is_slow && (is_trickling || silence_for_dials > ms(timers::FAR_WAIT)) {
             self.ask_far(&id);
         }
         let mut providers = self.providers(download);
@@ -238,25 +253,27 @@ impl Run<'_> {
         let silent_for = download.silent_for.unwrap_or(progress.idle);
         // A download that has waited for its turn has asked nobody, so that silence is no peer's fault.
         self.share_congested(download, is_first, silent_for.min(turn_age), &mut providers);
-        if progress.is_large && !is_fast {
-            self.share_new(is_first, silent_for, &mut providers);
+        if progress.is_large && !has_progress {
+            self.share_new(is_first, silent_for, &progress.refused, &mut providers);
         }
         Ok(providers)
     }
 
-    /// Begins with one request if all connections are new. A short `sync` on a weak link ends before a queue shows, and requests that
-    /// shared the link would not finish a single piece. A new connection's congestion window allows no more than one request anyway.
-    fn share_new(&self, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
+    /// Asks for the first piece alone if all connections are new. A short `sync` on a weak link ends before a queue shows, and requests
+    /// that shared the link would not finish a single piece. A new connection's congestion window allows no more than one request anyway.
+    fn share_new(&self, is_first: bool, silent_for: Duration, refused: &[PeerId], providers: &mut [Provider]) {
         let links = providers.iter().filter_map(|it| self.links.get(&it.peer)).filter(|link| link.is_connected());
         let opened_at = links.map(|link| link.fetch.path.opened_at.unwrap_or(Millis::MIN)).min().unwrap_or(self.now);
-        let is_new = self.now < opened_at + ms(timers::CONGESTION_MEMORY);
+        let is_new = self.now < opened_at + ms(timers::NEW_CONNECTION_AGE);
         let has_stalled = silent_for > timers::FAR_WAIT && self.now > opened_at + ms(timers::FAR_WAIT);
         if !is_new || has_stalled {
             return;
         }
 
-        for provider in providers.iter_mut().filter(|it| it.share != Share::None) {
-            provider.share = if is_first { Share::Alone } else { Share::None };
+        let usable = providers.iter().filter(|it| is_first && it.share != Share::None);
+        let chosen = usable.min_by_key(|it| refused.contains(&it.peer)).map(|it| it.peer);
+        for provider in providers {
+            provider.share = if Some(provider.peer) == chosen { Share::One } else { Share::None };
         }
     }
 
@@ -265,22 +282,22 @@ impl Run<'_> {
         let link = |provider: &Provider| self.links.get(&provider.peer);
         let is_clear_holder =
             |it: &Provider| it.is_holder && link(it).is_some_and(|link| self.routes.is_fast(self.now, link));
-        let has_other_source = self.routes.yields(self.now, id) || providers.iter().any(is_clear_holder);
+        let has_other_source = self.routes.yields(id) || providers.iter().any(is_clear_holder);
         // A push of this payload, or of an earlier one, needs the link first.
         let precedes = |(number, at)| number <= download.number && self.now < at + ms(timers::GOSSIP_GRACE);
         let is_pushed = self.index.sessions[id].first_push.is_some_and(precedes);
 
         let share = if !is_first || has_other_source || is_pushed {
             Share::None
-        } else if silent_for > timers::CONGESTION_MEMORY {
+        } else if silent_for > timers::CONGESTED_STALL {
             // The peers that were asked send nothing, so the others get their pieces.
             Share::Full
         } else {
             Share::One
         };
-        for provider in
-            providers.iter_mut().filter(|it| link(it).is_some_and(|link| link.fetch.path.is_congested(self.now)))
-        {
+        // On this node's own weak link, the first requests would compete before any path has shown a queue.
+        let is_congested = |link: &Link| self.routes.own_link.is_weak || link.fetch.path.is_congested(self.now);
+        for provider in providers.iter_mut().filter(|it| link(it).is_some_and(is_congested)) {
             provider.share = share;
         }
     }

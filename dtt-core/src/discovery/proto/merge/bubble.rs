@@ -67,7 +67,7 @@ impl Bubble {
         let Some(settings) = core.config.merge_config().bubble_merge().enabled().cloned() else { return };
 
         let records = if self.settle.follow_joining() { recent_records(core, now) } else { worth_joining(core, now) };
-        if core.neighbors.len() >= settings.min_neighbors() {
+        if !core.has_few_neighbors() {
             // Nodes that started at once may have become several groups, each with enough neighbors. Usually one node of each
             // neighborhood joins another group. If it does not, the later checks find the other groups.
             let is_first = self.settle.follow_joining() && self.strangers.are_new() && core.is_least();
@@ -101,7 +101,7 @@ impl Bubble {
 
     fn check(&mut self, core: &mut Core, now: Now) {
         let Some(settings) = core.config.merge_config().bubble_merge().enabled().cloned() else { return };
-        let few = core.neighbors.len() < settings.min_neighbors();
+        let few = core.has_few_neighbors();
         if self.timer.has_come(now) {
             // With enough neighbors, a check causes no lookup of its own.
             let looks = if few { self.needs_more(core, now) } else { self.timer.takes_lookups_of_publisher(core) };

@@ -66,7 +66,7 @@ pub(super) fn join(core: &mut Core, mut peers: Vec<PeerId>, most: usize, reason:
     peers.retain(|peer| !core.neighbors.is_former_leaf(peer));
     peers.shuffle(&mut core.rng);
     peers.truncate(most);
-    if !peers.is_empty() {
+    if !peers.is_empty() && !core.skips_merges {
         core.act(Action::Join { peers, reason });
     }
 }

@@ -1,0 +1,175 @@
+//! This node's own link to the network, which all its connections share. "Weak links" in `spec/replication.md` states the rules.
+//!
+//! A new connection costs about 20 kB in each direction, which takes seconds on a weak link. Meanwhile other packets are late, lateness
+//! makes nodes dial, and those dials make the packets later still. So [`judge`] finds out whether the link is weak, and on a weak link all
+//! handshakes take [`turns`].
+
+mod judge;
+#[cfg(test)]
+mod tests;
+mod turns;
+
+use std::{
+    sync::{Mutex, MutexGuard},
+    time::Duration,
+};
+
+use iroh::EndpointId;
+use tokio::sync::Notify;
+
+pub(super) use self::judge::{Finding, Sample};
+use self::{judge::Judge, turns::Turns};
+use super::timers;
+use crate::base::{
+    congestion::LinkState,
+    sync::Unpoisoned,
+    time::{Instant, sleep},
+};
+
+/// A handshake takes two round trips, and each of them may pass a queue in both directions.
+const QUEUES_PER_HANDSHAKE: u32 = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct OwnLink {
+    state: Mutex<State>,
+    /// The dials that wait for a turn hold this lock one after the other, so none of them starves.
+    waiting: tokio::sync::Mutex<()>,
+    crowded: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    judge: Judge,
+    turns: Turns,
+}
+
+impl OwnLink {
+    pub(crate) fn state(&self) -> LinkState {
+        self.lock().judge.state(Instant::now())
+    }
+
+    pub(crate) fn is_weak(&self) -> bool {
+        self.lock().judge.is_weak()
+    }
+
+    /// Whether handshakes take turns at present.
+    pub(crate) fn is_tight(&self) -> bool {
+        self.lock().judge.is_tight(Instant::now())
+    }
+
+    /// How long a handshake may take that would get `limit` on an empty link.
+    pub(crate) fn patience(&self, limit: Duration) -> Duration {
+        self.lock().patience(limit)
+    }
+
+    /// Waits until a peer may be dialed. A caller with a timeout calls this first, so that the wait does not count as the peer's silence.
+    pub(crate) async fn turn(&self, peer: EndpointId) {
+        if self.lock().admits(peer) {
+            return;
+        }
+
+        let own_turn = async {
+            let _first = self.waiting.lock().await;
+            while !self.lock().try_dial(peer) {
+                sleep(timers::TURN_POLL_INTERVAL).await;
+            }
+        };
+        // Another caller may get the turn for the same peer, or the link may recover.
+        let shared_turn = async {
+            while !self.lock().admits(peer) {
+                sleep(timers::TURN_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = own_turn => {}
+            () = shared_turn => {}
+        }
+    }
+
+    /// Like [`OwnLink::turn`], for a program's request. It passes the dials that wait, and waits only as long as a peer's dial would.
+    pub(crate) async fn urgent_turn(&self, peer: EndpointId) {
+        while !self.try_urgent_turn(Some(peer)) {
+            sleep(timers::TURN_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Whether a handshake may begin now for which somebody else waits. The peer of an incoming one is not known yet.
+    pub(crate) fn try_urgent_turn(&self, peer: Option<EndpointId>) -> bool {
+        let state = &mut *self.lock();
+        let is_admitted = !state.judge.is_tight(Instant::now()) || peer.is_some_and(|peer| state.turns.is_of(peer));
+        is_admitted || state.turns.try_urgent(Instant::now(), peer, state.judge.busy_at())
+    }
+
+    /// A node without a connection knows nothing about its link, and dials many peers at once. The first answer is the first evidence.
+    pub(super) fn note_first_handshake(&self, took: Duration, round_trip: Duration) {
+        if self.lock().judge.note_first_handshake(Instant::now(), took, round_trip) {
+            self.crowded.notify_waiters();
+        }
+    }
+
+    /// Waits until the handshakes that are under way have to stop, and wait for their turns.
+    pub(super) async fn crowded(&self) {
+        self.crowded.notified().await;
+    }
+
+    pub(super) fn note_connection(&self) {
+        let state = &mut *self.lock();
+        state.turns.note_connection(Instant::now());
+        state.judge.note_connection(Instant::now());
+    }
+
+    pub(super) fn note_busiest(&self, peer: EndpointId) {
+        self.lock().turns.busiest = Some(peer);
+    }
+
+    /// The node is about to listen again after a suspension.
+    pub(crate) fn note_resumption(&self) {
+        self.lock().turns.note_resumption(Instant::now());
+    }
+
+    /// Takes in one poll of the connections. `is_late` says that the processor is overloaded.
+    pub(super) fn observe(&self, samples: &[Sample], is_late: bool) -> Finding {
+        self.lock().judge.observe(Instant::now(), samples, is_late)
+    }
+
+    /// When a weak link is tested next, even if no topic sends anything.
+    pub(super) fn test_due_at(&self) -> Option<Instant> {
+        self.lock().judge.test_due_at()
+    }
+
+    /// Whether a burst is worth its bytes now. If so, the caller sends one.
+    pub(super) fn begin_burst(&self) -> bool {
+        self.lock().judge.begin_burst(Instant::now())
+    }
+
+    /// A burst has shown that the link is fast.
+    pub(super) fn note_fast(&self) {
+        self.lock().judge.note_fast(Instant::now());
+    }
+
+    /// No topic can test the link, so only new evidence makes it weak again.
+    pub(crate) fn forget_weakness(&self) {
+        self.lock().judge.forget_weakness();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unpoisoned()
+    }
+}
+
+impl State {
+    fn admits(&self, peer: EndpointId) -> bool {
+        !self.judge.is_tight(Instant::now()) || self.turns.is_of(peer)
+    }
+
+    fn patience(&self, limit: Duration) -> Duration {
+        let queue = if self.judge.is_weak() { self.judge.queue(Instant::now()) } else { Duration::ZERO };
+        timers::DIAL_TIMEOUT.min(limit + queue * QUEUES_PER_HANDSHAKE)
+    }
+
+    fn try_dial(&mut self, peer: EndpointId) -> bool {
+        let silence = self.patience(timers::SILENT_DIAL_TURN);
+        self.admits(peer) || self.turns.try_dial(Instant::now(), peer, self.judge.busy_at(), silence)
+    }
+}

@@ -1,0 +1,145 @@
+use std::time::Duration;
+
+use iroh::{EndpointId, SecretKey};
+
+use super::{
+    judge::{Finding, Judge, Sample},
+    turns::Turns,
+};
+use crate::base::{congestion::Delays, time::Instant};
+
+const POLL: Duration = Duration::from_millis(250);
+
+fn peer(name: u8) -> EndpointId {
+    SecretKey::from_bytes(&[name; 32]).public()
+}
+
+fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// A judge that is polled four times a second.
+struct Polls {
+    judge: Judge,
+    now: Instant,
+}
+
+impl Polls {
+    fn new() -> Self {
+        Self { judge: Judge::default(), now: Instant::now() }
+    }
+
+    fn weak() -> Self {
+        let mut polls = Self::new();
+        polls.run(3, &[900, 900], 8_000, false);
+        assert!(polls.judge.is_weak());
+        polls
+    }
+
+    /// Each path has a least round trip of 80 ms. The first one carries `rate` bytes a second.
+    fn run(&mut self, count: u32, round_trips: &[u64], rate: u64, is_late: bool) -> Vec<Finding> {
+        let sample = |(place, latest): (usize, &u64)| Sample {
+            peer: peer(place as u8),
+            delays: Delays { least: ms(80), latest: ms(*latest), ..Delays::default() },
+            received: 0,
+            sent: if place == 0 { rate / 4 } else { 0 },
+        };
+        let samples = Vec::from_iter(round_trips.iter().enumerate().map(sample));
+        let poll = |_| {
+            self.now += POLL;
+            self.judge.observe(self.now, &samples, is_late)
+        };
+        (0..count).map(poll).collect()
+    }
+}
+
+#[test]
+fn a_link_is_weak_only_if_all_paths_keep_a_queue_at_a_slow_rate() {
+    let cases: [(&str, u32, &[u64], u64, bool, bool); 8] = [
+        ("all paths have a queue", 3, &[331, 331], 8_000, false, true),
+        ("the queues are short", 40, &[330, 330], 8_000, false, false),
+        ("a radio stalls for a moment", 2, &[900, 900], 8_000, false, false),
+        ("the only path's queue may be at its other end", 40, &[900], 8_000, false, false),
+        ("one short round trip refutes it", 40, &[900, 900, 90], 8_000, false, false),
+        ("the rate is just slow", 40, &[900, 900], 99_000, false, true),
+        ("a bulk transfer fills a fast link", 40, &[900, 900], 100_000, false, false),
+        ("the processor is overloaded", 40, &[900, 900], 8_000, true, false),
+    ];
+    for (name, count, round_trips, rate, is_late, is_weak) in cases {
+        let mut polls = Polls::new();
+        polls.run(8, &[80, 80], rate, false);
+        polls.run(count, round_trips, rate, is_late);
+        assert_eq!(polls.judge.is_weak(), is_weak, "{name}");
+    }
+}
+
+#[test]
+fn a_weak_link_recovers_only_when_it_has_been_fast() {
+    for (rate, is_weak) in [(0, true), (199_000, true), (200_000, false)] {
+        let mut polls = Polls::weak();
+        polls.run(400, &[80, 80], rate, false);
+        assert_eq!(polls.judge.is_weak(), is_weak, "{rate}");
+    }
+
+    let mut polls = Polls::weak();
+    polls.judge.note_fast(polls.now);
+    assert!(!polls.judge.is_weak());
+}
+
+#[test]
+fn a_weak_link_is_tested_only_while_it_is_quiet_and_ever_more_rarely() {
+    let mut polls = Polls::weak();
+    let while_busy = polls.run(240, &[900, 900], 8_000, false);
+    assert!(while_busy.iter().all(|finding| !finding.needs_test));
+
+    let while_quiet = polls.run(480, &[80, 80], 0, false);
+    let tests = while_quiet.iter().zip(1..).filter(|(finding, _)| finding.needs_test);
+    assert_eq!(Vec::from_iter(tests.map(|(_, poll)| (POLL * poll).as_secs())), [1, 17, 49, 113]);
+}
+
+#[test]
+fn a_first_handshake_shows_a_queue_but_neither_a_distance_nor_a_loss_does() {
+    for (took, round_trip, has_queue) in [(1500, 700, true), (720, 700, false), (3100, 80, false)] {
+        let mut polls = Polls::new();
+        assert_eq!(polls.judge.note_first_handshake(polls.now, ms(took), ms(round_trip)), has_queue);
+        assert_eq!(polls.judge.is_tight(polls.now), has_queue);
+    }
+}
+
+#[test]
+fn a_dial_waits_for_a_second_of_silence_or_of_room_but_not_for_more_than_eight() {
+    let (mut turns, begin) = (Turns::default(), Instant::now());
+    let dials = |turns: &mut Turns, name, at, queued_at: Option<u64>| {
+        turns.try_dial(begin + ms(at), peer(name), queued_at.map(|at| begin + ms(at)), ms(1000))
+    };
+    assert!(dials(&mut turns, 1, 0, None));
+    assert!(!dials(&mut turns, 2, 999, None));
+    assert!(dials(&mut turns, 2, 1000, None));
+
+    turns.note_connection(begin + ms(2000));
+    assert!(!dials(&mut turns, 3, 4999, Some(4000)));
+    assert!(dials(&mut turns, 3, 5000, Some(4000)));
+
+    turns.note_connection(begin + ms(6000));
+    assert!(!dials(&mut turns, 4, 13_999, Some(13_999)));
+    assert!(dials(&mut turns, 4, 14_000, Some(14_000)));
+}
+
+#[test]
+fn a_node_that_dials_dead_peers_can_still_be_dialed() {
+    let (mut turns, begin) = (Turns::default(), Instant::now());
+    assert!(turns.try_dial(begin, peer(1), None, ms(1000)));
+    assert!(!turns.try_urgent(begin + ms(500), None, None));
+    assert!(turns.try_dial(begin + ms(1000), peer(2), None, ms(1000)));
+    assert!(turns.try_urgent(begin + ms(1500), None, None));
+}
+
+#[test]
+fn the_first_turn_after_a_suspension_goes_to_the_busiest_peer() {
+    let (mut turns, now) = (Turns::default(), Instant::now());
+    turns.busiest = Some(peer(7));
+    turns.note_resumption(now);
+    assert!(turns.is_of(peer(7)));
+    assert!(!turns.try_dial(now, peer(1), None, ms(1000)));
+    assert!(!turns.try_urgent(now, None, None));
+}

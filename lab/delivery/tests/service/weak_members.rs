@@ -1,0 +1,297 @@
+//! A phone that joins a team over its weak link. It ends up with one neighbor, and the others do not dial around that neighbor.
+
+use dtt_core::{Event, Events};
+use tokio::time::{Instant, sleep};
+
+use crate::{machine::Nat, script::*, world::*};
+
+const RATE: u32 = 8_000;
+const PHOTO_BYTES: usize = 120_000;
+/// The time of one copy of the photo.
+const PHOTO_SECONDS: f64 = PHOTO_BYTES as f64 / RATE as f64;
+
+#[derive(Debug, Clone, Copy)]
+struct Shape {
+    members: usize,
+    keepers: usize,
+    /// Everybody but the first keeper is behind it.
+    nat: Option<Nat>,
+}
+
+const TWELVE: Shape = Shape { members: 12, keepers: 1, nat: None };
+
+struct Team {
+    machine: Machine,
+    phone: Member,
+    /// The keepers come first.
+    others: Vec<Member>,
+}
+
+impl Team {
+    async fn new(world: &mut World, shape: Shape, rate: u32) -> Self {
+        let mut others = vec![Machine::new(world).found().await];
+        while others.len() + 1 < shape.members {
+            let peer = Machine::new(world).start().await;
+            peer.process.set_nat(shape.nat);
+            let options = if others.len() < shape.keepers { with_log() } else { Default::default() };
+            others.push(peer.meet_with(&others[0], options).await);
+        }
+        sleep(seconds(30.0)).await;
+
+        let machine = Machine::new(world);
+        machine.set_weak_link(rate, 1.0);
+        let peer = machine.start().await;
+        peer.process.set_nat(shape.nat);
+        let phone = peer.meet_with(&others[0], with_log()).await;
+        Self { machine, phone, others }
+    }
+
+    /// Like [`Team::new`], when the phone has found out that its link is weak.
+    async fn settled(world: &mut World) -> Self {
+        let team = Self::new(world, TWELVE, RATE).await;
+        sleep(seconds(20.0)).await;
+        deliver_photo(&team.phone, &team.others).await;
+        assert_eq!(team.phone.topic.neighbors().len(), 1);
+        team
+    }
+
+    fn members(&self) -> impl Iterator<Item = &Member> {
+        self.others.iter().chain([&self.phone])
+    }
+
+    /// Each member publishes a short text every 10 s.
+    fn begin_chat(&self) {
+        for (place, member) in self.members().enumerate() {
+            drop(member.call(|topic| async move {
+                sleep(seconds(0.5 * place as f64)).await;
+                while topic.broadcast(vec![0; 200]).await.is_ok() {
+                    sleep(seconds(10.0)).await;
+                }
+            }));
+        }
+    }
+
+    fn end(self) {
+        self.members().for_each(Member::kill);
+    }
+}
+
+/// Returns the seconds until each reader has the photo.
+async fn deliver_photo(author: &Member, readers: &[Member]) -> f64 {
+    let subscriptions: Vec<Events> = readers.iter().map(|reader| reader.topic.subscribe()).collect();
+    let begin = Instant::now();
+    author.publish(numbered(0..1, PHOTO_BYTES)).await;
+    for mut events in subscriptions {
+        receives_photo(&mut events).await;
+    }
+    begin.elapsed().as_secs_f64()
+}
+
+/// Nothing is lost before the photo.
+async fn receives_photo(events: &mut Events) {
+    loop {
+        match next_delivery(events).await {
+            Event::Received(message) if message.content.len() == PHOTO_BYTES => return,
+            Event::Received(_) => {}
+            lost => panic!("{lost:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_photo_crosses_a_weak_link_during_a_chat_in_a_large_team() {
+    simulate(async |mut world| {
+        let shapes = [
+            TWELVE,
+            Shape { keepers: 11, ..TWELVE },
+            Shape { members: 20, ..TWELVE },
+            Shape { members: 20, keepers: 1, nat: Some(Nat::KeepsPorts) },
+            Shape { members: 20, keepers: 1, nat: Some(Nat::Symmetric) },
+        ];
+        for shape in shapes {
+            let team = Team::new(&mut world, shape, RATE).await;
+            team.begin_chat();
+            sleep(seconds(20.0)).await;
+
+            let upload = deliver_photo(&team.phone, &team.others).await;
+            let download = deliver_photo(&team.others[1], std::slice::from_ref(&team.phone)).await;
+            println!(
+                "{shape:?}: {upload:.1} s up, {download:.1} s down, {} neighbors",
+                team.phone.topic.neighbors().len()
+            );
+            assert!(upload.max(download) < 4.0 * PHOTO_SECONDS);
+            team.end();
+        }
+    });
+}
+
+#[test]
+fn requests_pass_in_both_directions_during_a_photo() {
+    simulate(async |mut world| {
+        for nat in [None, Some(Nat::KeepsPorts), Some(Nat::Symmetric)] {
+            let team = Team::new(&mut world, Shape { members: 20, keepers: 1, nat }, RATE).await;
+            team.members().for_each(|member| member.echo(seconds(0.0)));
+            sleep(seconds(20.0)).await;
+            team.phone.publish(numbered(0..1, PHOTO_BYTES)).await;
+            sleep(seconds(2.0)).await;
+
+            let outgoing = team.phone.ask(team.others[17].id(), vec![1; 100]);
+            let incoming = team.others[18].ask(team.phone.id(), vec![2; 100]);
+            assert_eq!(outgoing.await.unwrap(), [1; 100], "{nat:?}");
+            assert_eq!(incoming.await.unwrap(), [2; 100], "{nat:?}");
+            team.end();
+        }
+    });
+}
+
+#[test]
+fn short_syncs_beside_five_keepers_add_up() {
+    simulate(async |mut world| {
+        for is_upload in [true, false] {
+            let team = Team::new(&mut world, Shape { members: 6, keepers: 5, nat: None }, 10_000_000).await;
+            assert!(sync(&team.phone).await);
+            team.machine.set_cut_off(true);
+            let author = if is_upload { &team.phone } else { &team.others[4] };
+            author.publish(numbered(0..1, 300_000)).await;
+            team.phone.set_suspended(true).await;
+            sleep(seconds(12.0)).await;
+            team.machine.set_weak_link(32_000, 1.0);
+            team.machine.set_cut_off(false);
+
+            let mut syncs = 0;
+            while team.members().all(|member| member.id() == author.id() || member.topic.stats().received == 0)
+                || (!is_upload && team.phone.topic.stats().received == 0)
+            {
+                assert!(syncs < 24, "upload: {is_upload}");
+                let node = team.phone.peer.node.clone();
+                let _ = team.phone.peer.run(async move { node.sync(seconds(3.0)).await }).await;
+                sleep(seconds(2.0)).await;
+                syncs += 1;
+            }
+            println!("upload: {is_upload}, {syncs} syncs");
+            team.end();
+        }
+    });
+}
+
+#[test]
+fn a_photo_goes_on_and_is_confirmed_when_the_only_neighbor_dies() {
+    simulate(async |mut world| {
+        let team = Team::new(&mut world, Shape { keepers: 3, ..TWELVE }, RATE).await;
+        sleep(seconds(20.0)).await;
+        deliver_photo(&team.phone, &team.others).await;
+        let [anchor] = Vec::from_iter(team.phone.topic.neighbors())[..] else {
+            panic!("the phone has no single neighbor")
+        };
+        let (dying, living): (Vec<&Member>, Vec<&Member>) = team.others.iter().partition(|it| it.id() == anchor);
+
+        let subscriptions: Vec<Events> = living.iter().map(|member| member.topic.subscribe()).collect();
+        team.phone.publish(numbered(1..2, PHOTO_BYTES)).await;
+        sleep(seconds(5.0)).await;
+        dying[0].kill();
+        let died_at = Instant::now();
+        for mut events in subscriptions {
+            receives_photo(&mut events).await;
+        }
+        // Rule 3 allows 15 s beside the transfer.
+        assert!(died_at.elapsed() < seconds(15.0 + PHOTO_SECONDS), "{:?}", died_at.elapsed());
+
+        let id = post(&team.phone, "after").await;
+        assert_eq!(confirm(&team.phone, id, 1).await, Ok(()));
+    });
+}
+
+#[test]
+fn a_weak_member_that_closes_right_after_a_broadcast_delivers_it() {
+    simulate(async |mut world| {
+        let team = Team::settled(&mut world).await;
+        let subscriptions: Vec<Events> = team.others.iter().map(|member| member.topic.subscribe()).collect();
+        team.phone.publish(numbered(1..2, 2000)).await;
+        team.phone.try_close(true).await.unwrap();
+        for mut events in subscriptions {
+            receives(&mut events, 1..2).await;
+        }
+    });
+}
+
+#[test]
+fn a_member_gets_its_neighbors_back_when_its_link_recovers() {
+    simulate(async |mut world| {
+        let team = Team::settled(&mut world).await;
+        team.machine.set_weak_link(10_000_000, 1.0);
+        sleep(seconds(120.0)).await;
+        assert!(team.phone.topic.neighbors().len() >= 3);
+    });
+}
+
+#[test]
+fn a_team_in_which_every_member_is_weak_stays_connected() {
+    simulate(async |mut world| {
+        let machines: Vec<Machine> = (0..8).map(|_| Machine::new(&mut world)).collect();
+        machines.iter().for_each(|machine| machine.set_weak_link(2 * RATE, 1.0));
+        let mut members = vec![machines[0].found().await];
+        for machine in &machines[1..] {
+            members.push(machine.start().await.meet_with(&members[0], Default::default()).await);
+        }
+        sleep(seconds(60.0)).await;
+
+        for _ in 0..members.len() {
+            members.rotate_left(1);
+            deliver_photo(&members[0], &members[1..]).await;
+        }
+    });
+}
+
+#[test]
+fn a_weak_keeper_confirms_the_messages_of_members_that_are_not_its_neighbors() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        machine.set_weak_link(RATE, 1.0);
+        let keeper = machine.found().await;
+        let mut others = vec![world.peer().await.meet(&keeper).await];
+        for _ in 0..8 {
+            others.push(world.peer().await.meet(&others[0]).await);
+        }
+        sleep(seconds(30.0)).await;
+        deliver_photo(&keeper, &others).await;
+
+        for member in &others {
+            let id = post(member, "hello").await;
+            assert_eq!(confirm(member, id, 1).await, Ok(()));
+        }
+    });
+}
+
+/// Such a keeper sees a queue on each of its paths, as a weak member does.
+#[test]
+fn a_fast_keeper_keeps_its_weak_neighbors() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let mut readers = Vec::new();
+        for _ in 0..4 {
+            let machine = Machine::new(&mut world);
+            machine.set_weak_link(2 * RATE, 1.0);
+            readers.push(machine.start().await.meet_with(&keeper, Default::default()).await);
+        }
+        sleep(seconds(30.0)).await;
+
+        let took = deliver_photo(&keeper, &readers).await;
+        assert!(took < PHOTO_SECONDS, "{took}");
+        assert_eq!(keeper.topic.neighbors().len(), readers.len());
+    });
+}
+
+#[test]
+fn a_bulk_transfer_that_fills_a_fast_link_costs_no_neighbor() {
+    simulate(async |mut world| {
+        let team = Team::new(&mut world, TWELVE, 1_000_000).await;
+        sleep(seconds(60.0)).await;
+        let before = team.phone.topic.neighbors();
+
+        let mut events = team.others[0].topic.subscribe();
+        team.phone.publish(numbered(0..100, 300_000)).await;
+        receives(&mut events, 0..100).await;
+        assert!(before.len() >= 3);
+        assert!(team.phone.topic.neighbors().len() >= before.len());
+    });
+}
