@@ -313,8 +313,8 @@ mod tests {
         assert_eq!(team.neighbors(0), [2]);
 
         team.0[0].note_recovered_link(Instant::now());
-        team.settle();
-        assert!(team.neighbors(0).len() > 1);
+        assert!(!team.0[0].has_anchor());
+        assert!(matches!(team.0[0].take_outputs()[..], [Output::Send(2, _, Role::Member)]));
     }
 
     #[test]

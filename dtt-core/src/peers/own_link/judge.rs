@@ -138,7 +138,7 @@ impl Judge {
             self.overloaded_at = Some(now);
         }
 
-        let queued: Vec<&Sample> = samples.iter().filter(|it| it.delays.queue() > Some(LONG_QUEUE)).collect();
+        let queued: Vec<&Sample> = samples.iter().filter(|it| has_queue(it)).collect();
         let refuting: Vec<&Sample> = samples.iter().filter(|it| delay(it) <= LONG_QUEUE).collect();
         let is_suspicious = !queued.is_empty() && rate < SLOW_BYTES_PER_SECOND;
 
@@ -251,4 +251,9 @@ impl Judge {
 /// No queue on this node's link is longer than this.
 fn delay(sample: &Sample) -> Duration {
     sample.delays.latest.max(sample.delays.unanswered)
+}
+
+/// The round trips of a long path vary more, so its queue has to be longer.
+fn has_queue(sample: &Sample) -> bool {
+    sample.delays.queue() > Some(LONG_QUEUE.max(2 * sample.delays.least))
 }

@@ -54,7 +54,7 @@ impl OwnLink {
 
     /// Whether handshakes take turns at present.
     pub(crate) fn is_tight(&self) -> bool {
-        self.lock().judge.is_tight(Instant::now())
+        self.lock().is_tight()
     }
 
     /// How long a handshake may take that would get `limit` on an empty link.
@@ -97,13 +97,14 @@ impl OwnLink {
     /// Whether a handshake may begin now for which somebody else waits. The peer of an incoming one is not known yet.
     pub(crate) fn try_urgent_turn(&self, peer: Option<EndpointId>) -> bool {
         let state = &mut *self.lock();
-        let is_admitted = !state.judge.is_tight(Instant::now()) || peer.is_some_and(|peer| state.turns.is_of(peer));
+        let is_admitted = !state.is_tight() || peer.is_some_and(|peer| state.turns.is_of(peer));
         is_admitted || state.turns.try_urgent(Instant::now(), peer, state.judge.busy_at())
     }
 
     /// A node without a connection knows nothing about its link, and dials many peers at once. The first answer is the first evidence.
     pub(super) fn note_first_handshake(&self, took: Duration, round_trip: Duration) {
-        if self.lock().judge.note_first_handshake(Instant::now(), took, round_trip) {
+        let state = &mut *self.lock();
+        if state.judge.note_first_handshake(Instant::now(), took, round_trip) && state.is_tight() {
             self.crowded.notify_waiters();
         }
     }
@@ -121,6 +122,14 @@ impl OwnLink {
 
     pub(super) fn note_busiest(&self, peer: EndpointId) {
         self.lock().turns.busiest = Some(peer);
+    }
+
+    pub(crate) fn begin_sync(&self) {
+        self.lock().turns.begin_sync();
+    }
+
+    pub(crate) fn end_sync(&self, has_timed_out: bool) {
+        self.lock().turns.end_sync(has_timed_out);
     }
 
     /// The node is about to listen again after a suspension.
@@ -159,8 +168,12 @@ impl OwnLink {
 }
 
 impl State {
+    fn is_tight(&self) -> bool {
+        self.judge.is_tight(Instant::now()) && !self.turns.are_waived(Instant::now())
+    }
+
     fn admits(&self, peer: EndpointId) -> bool {
-        !self.judge.is_tight(Instant::now()) || self.turns.is_of(peer)
+        !self.is_tight() || self.turns.is_of(peer)
     }
 
     fn patience(&self, limit: Duration) -> Duration {

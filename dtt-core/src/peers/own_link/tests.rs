@@ -143,3 +143,42 @@ fn the_first_turn_after_a_suspension_goes_to_the_busiest_peer() {
     assert!(!turns.try_dial(now, peer(1), None, ms(1000)));
     assert!(!turns.try_urgent(now, None, None));
 }
+
+#[test]
+fn jitter_on_long_paths_is_no_queue() {
+    for (latest, is_weak) in [(900, false), (901, true)] {
+        let (mut judge, begin) = (Judge::default(), Instant::now());
+        let delays = Delays { least: ms(300), latest: ms(latest), ..Delays::default() };
+        let samples = [1, 2].map(|name| Sample { peer: peer(name), delays, received: 0, sent: 0 });
+        for poll in 0..10 {
+            judge.observe(begin + POLL * poll, &samples, false);
+        }
+        assert_eq!(judge.is_weak(), is_weak);
+    }
+}
+
+#[test]
+fn sixteen_dead_peers_hold_up_a_dial_for_less_than_six_seconds() {
+    let (mut turns, begin) = (Turns::default(), Instant::now());
+    let mut dialed = 0;
+    for at in (0..6000).step_by(100) {
+        dialed += u8::from(turns.try_dial(begin + ms(at), peer(dialed), None, ms(1000)));
+    }
+    assert!(dialed > 16, "{dialed}");
+}
+
+#[test]
+fn a_sync_takes_turns_only_after_one_that_a_crowd_or_a_transfer_has_cut_short() {
+    let (mut turns, now) = (Turns::default(), Instant::now());
+    let syncs = [(true, 5, false), (true, 5, true), (false, 1, true), (false, 2, true), (true, 5, false)];
+    for (are_waived, connections, has_timed_out) in syncs {
+        turns.begin_sync();
+        turns.note_resumption(now);
+        assert_eq!(turns.are_waived(now), are_waived);
+        (0..connections).for_each(|_| turns.note_connection(now));
+        turns.end_sync(has_timed_out);
+    }
+
+    turns.note_resumption(now);
+    assert!(!turns.are_waived(now));
+}

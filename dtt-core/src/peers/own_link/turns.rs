@@ -5,11 +5,15 @@
 //! | time | what happens |
 //! |---|---|
 //! | 0 s | The first dial begins. The other four wait, and the phone ignores the dials of others. |
-//! | 0.3 s | The first keeper is connected, and soon fetches the photo. That keeps a queue on the link. |
-//! | 8.3 s | The queue has stood for the longest wait, so the second dial begins anyway. |
+//! | 0.3 s | The first keeper is connected, and soon fetches the photo. That keeps the link busy. |
+//! | 8.3 s | The link has been busy for the longest wait, so the second dial begins anyway. |
 //! | 12 s | The photo is through. The third dial begins a second later, and so on. |
 //!
-//! If the first keeper is down, its dial goes on, but the second one begins after a second.
+//! If the first keeper is down, its dial goes on, but the second one begins after a second. Further dials follow more quickly until one is
+//! answered, so that many dead keepers do not hold up a living one.
+//!
+//! A short `sync` with nothing to transfer needs all its keepers at once. So a `sync` that wakes the node dials them together, unless the
+//! last one has run out of time in a way that turns could have helped.
 
 use std::time::Duration;
 
@@ -25,6 +29,15 @@ pub(super) struct Turns {
     connected_at: Option<Instant>,
     /// When an own dial last began to keep the dials of others out.
     reserved_at: Option<Instant>,
+    /// Whether the last turn has followed a dial that had no answer.
+    follows_silence: bool,
+    /// Whether the next `sync` that wakes the node takes turns from the start, and whether a `sync` is running.
+    needs_turns: bool,
+    is_syncing: bool,
+    /// Until when the dials of the present `sync` need no turn.
+    waived_until: Option<Instant>,
+    /// The connections since the node has woken up.
+    connections: u32,
     /// The peer with which the most bytes were exchanged, as of the last poll.
     pub(super) busiest: Option<EndpointId>,
 }
@@ -34,8 +47,24 @@ impl Turns {
         self.dialed.is_some_and(|(dialed, _)| dialed == peer)
     }
 
+    pub(super) fn are_waived(&self, now: Instant) -> bool {
+        self.waived_until.is_some_and(|until| now < until)
+    }
+
+    pub(super) fn begin_sync(&mut self) {
+        self.is_syncing = true;
+    }
+
+    /// If a `sync` with turns has got to a second connection, then no transfer has kept the link busy.
+    pub(super) fn end_sync(&mut self, has_timed_out: bool) {
+        let was_waived = self.waived_until.take().is_some();
+        self.needs_turns = has_timed_out && (was_waived || self.connections < 2);
+        self.is_syncing = false;
+    }
+
     pub(super) fn note_connection(&mut self, now: Instant) {
         self.connected_at = Some(now);
+        self.connections = self.connections.saturating_add(1);
         self.dialed = None;
     }
 
@@ -44,6 +73,9 @@ impl Turns {
         self.dialed = self.busiest.map(|peer| (peer, now));
         self.reserved_at = Some(now);
         self.connected_at = None;
+        self.connections = 0;
+        self.follows_silence = false;
+        self.waived_until = (self.is_syncing && !self.needs_turns).then(|| now + timers::SILENT_DIAL_TURN);
     }
 
     /// Begins a dial's turn, if the last dial has been answered or has been silent for `silence`, and the link has rested.
@@ -54,12 +86,15 @@ impl Turns {
         busy_at: Option<Instant>,
         silence: Duration,
     ) -> bool {
+        // Behind NATs, every dial is unanswered at first. Their first packets alone can fill a weak link.
+        let has_room = busy_at.is_none_or(|at| now >= at + timers::LINK_QUIET_TIME);
+        let silence = if self.follows_silence && has_room { timers::FURTHER_SILENT_TURN } else { silence };
         let is_dialing = self.dialed.is_some_and(|(_, began)| now < began + silence);
         if is_dialing || self.is_resting(now, busy_at, timers::MAX_TURN_WAIT) {
             return false;
         }
 
-        self.dialed = Some((peer, now));
+        self.follows_silence = self.dialed.replace((peer, now)).is_some();
         // If each dial did this, a node that dials many dead peers could not be reached at all.
         if self.reserved_at.is_none_or(|at| now >= at + timers::MAX_URGENT_TURN_WAIT) {
             self.reserved_at = Some(now);

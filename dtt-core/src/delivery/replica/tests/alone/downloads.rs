@@ -40,8 +40,12 @@ fn holders_and_neighbors_that_may_be_downloading_are_asked_and_distant_ones_afte
         let providers = node.input(|replica| replica.plan_download(&download, &progress)).unwrap();
         [1, 2, 3, 4, 5].map(|name| providers.iter().find(|it| it.peer == peer(name)).map(|it| it.is_holder))
     };
-    assert_eq!(plan(&mut node, 1001), [Some(false), None, Some(true), None, Some(false)]);
-    node.until(200).hello(2, PLAIN).have(2, held).synced(2);
+    for now in [0, 500, 1000] {
+        assert_eq!(plan(node.until(now), 1001), [Some(false), None, Some(true), None, Some(false)]);
+    }
+    assert!(!node.until(1001).trace().contains("watch 2"), "only a second of silence causes a dial");
+    plan(&mut node, 1001);
+    node.until(1200).hello(2, PLAIN).have(2, held).synced(2);
     assert_eq!([1000, 1001].map(|idle| plan(&mut node, idle)[1]), [None, Some(true)]);
 }
 

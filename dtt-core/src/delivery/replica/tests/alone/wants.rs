@@ -82,14 +82,15 @@ fn at_most_16_authors_are_dialed_at_once() {
     assert_eq!(node.until(8000).trace(), "8000 watch 18");
 }
 
+/// A route outlasts its end by its own duration, up to 15 s.
 #[test]
 fn a_gap_waits_while_a_neighbor_has_a_route_but_at_most_15_minutes() {
     let id = session(2);
     let route = Route { fetcher: Fetcher { lacks_log: true, id: peer(1) }, hops: 0 };
-    for (route_ends_at, seconds) in [(60_000, 64..=65), (2_000_000, 904..=905)] {
+    for (route_ends_at, seconds) in [(3_000, 10..=11), (60_000, 79..=80), (2_000_000, 904..=905)] {
         let mut node = Node::plain();
         node.have(1, claim(id, 1, 0)).send(1, Update::Routes(vec![(id, route)], false));
-        node.until(route_ends_at).send(1, Update::Routes(Vec::new(), false)).until(route_ends_at + 20_000);
+        node.until(route_ends_at).send(1, Update::Routes(Vec::new(), false)).until(route_ends_at + 25_000);
         let trace = node.trace_of(&["gap"]);
         let gap_at: u64 = trace.strip_suffix(" gap 0..1").unwrap().parse().unwrap();
         assert!(seconds.contains(&(gap_at / 1000)), "{trace}");
