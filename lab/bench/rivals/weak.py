@@ -48,7 +48,7 @@ def row(case: Case, build_number: int, measurement: Measurement) -> str:
 def summary(measurements: list[Measurement]) -> str:
     faulty = sum(bool(measurement.faults) for measurement in measurements)
     slow = sum(measurement.is_slow for measurement in measurements)
-    text = f"of {len(measurements)} runs, {faulty} have a fault, and {slow} take over 1.5 times TCP's time plus 2 s"
+    text = f"of {len(measurements)} runs, {faulty} have a fault, and {slow} take over 1.3 times TCP's time plus 2 s"
     # A call that fails early would look fast.
     ratios = [it.ratio for it in measurements if it.is_slow or not it.faults]
     return f"{text}; median ratio {statistics.median(ratios):.1f}, worst {max(ratios):.1f}" if ratios else text

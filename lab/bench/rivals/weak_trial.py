@@ -35,7 +35,7 @@ class Measurement:
 
     @property
     def is_slow(self) -> bool:
-        return self.seconds > 1.5 * self.tcp_seconds + 2
+        return self.seconds > 1.3 * self.tcp_seconds + 2
 
 
 def wait_until(is_done: Callable[[], bool], seconds: float) -> bool:
