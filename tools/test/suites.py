@@ -298,6 +298,15 @@ def network_lab(program: Program) -> list[Suite]:
             "network/libtorrent", real_dht, least=1, weight=0.5, tools="ip libtorrent", probe=lacks_libtorrent
         ),
         in_lab("network/switch", "netlab::switch", threads=1, lane=ALONE, least=1),
+        step(
+            "network/weak",
+            "tools/test/weak-links",
+            BUILT / "dtt-lab-net",
+            weight=whole_lane,
+            needs=("python/environment",),
+            tools="ip nft openssl tun",
+            probe=partial(complaint, "tools/lab/netlab-needs"),
+        ),
     ]
 
 
