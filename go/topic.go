@@ -21,10 +21,12 @@ type Topic struct {
 	node   *Node
 	handle *handle[*C.dtt_topic_t]
 	loop   *loopQueue
+	writes *writeOrder
 }
 
 func (n *Node) newTopic(pointer *C.dtt_topic_t) (*Topic, error) {
-	topic := &Topic{node: n, loop: new(loopQueue), handle: newHandle(pointer, func(topic *C.dtt_topic_t) { C.dtt_topic_free(topic) })}
+	handle := newHandle(pointer, func(topic *C.dtt_topic_t) { C.dtt_topic_free(topic) })
+	topic := &Topic{node: n, handle: handle, loop: new(loopQueue), writes: newWriteOrder()}
 	err := topic.do(func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_id(t, data(topic.id[:]), err)
 	})

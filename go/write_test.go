@@ -1,0 +1,149 @@
+package dtt_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"dtt"
+)
+
+// loneWriter returns a topic with a log, whose writes need no other member.
+func loneWriter(t *testing.T) (*dtt.Node, *dtt.Topic) {
+	t.Helper()
+	// The folder comes first, so that it is removed after the node has closed.
+	log := filepath.Join(t.TempDir(), "log")
+	node := newNode(t)
+	return node, join(t, node, dtt.WithLogPath(log))
+}
+
+func beginSet(ctx context.Context, topic *dtt.Topic, key, content string) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- topic.Set(ctx, key, []byte(content)) }()
+	return result
+}
+
+// untilGoroutinesIn waits until the stacks of all goroutines name these functions so many times.
+func untilGoroutinesIn(t *testing.T, count int, functions ...string) {
+	t.Helper()
+	ctx := limit(t)
+	buffer := make([]byte, 1<<20)
+	for {
+		stacks := buffer[:runtime.Stack(buffer, true)]
+		found := 0
+		for _, function := range functions {
+			found += bytes.Count(stacks, []byte(function+"("))
+		}
+		if found >= count {
+			return
+		}
+		ok(t, ctx.Err())
+		time.Sleep(50 * time.Microsecond)
+	}
+}
+
+// A write that waits for a callback makes over a dozen calls of C. Counting them needs no clock.
+func TestAWriteThatIsDoneAtOnceNeedsNoCallback(t *testing.T) {
+	const writes = 100
+	_, topic := loneWriter(t)
+	ctx := limit(t)
+
+	before := runtime.NumCgoCall()
+	for number := range writes {
+		key := fmt.Sprint("key/", number)
+		ok(t, topic.Set(ctx, key, []byte("content")))
+		if number%2 == 0 {
+			ok(t, topic.Delete(ctx, key))
+		}
+	}
+	// The margin is for the garbage collector, which may free the handles of earlier tests.
+	if calls := runtime.NumCgoCall() - before; calls > 4*writes {
+		t.Fatalf("%d calls of C", calls)
+	}
+
+	values, err := topic.LocalValues("#")
+	ok(t, err)
+	if len(values) != writes/2 {
+		t.Fatalf("%d values", len(values))
+	}
+}
+
+func TestAWriteThatWaitsEndsWithItsContext(t *testing.T) {
+	node, topic := loneWriter(t)
+	ok(t, node.Suspend())
+
+	canceled, cancel := context.WithCancel(limit(t))
+	result := beginSet(canceled, topic, "key", "canceled")
+	untilGoroutinesIn(t, 1, "dtt.wait")
+	cancel()
+	is(t, <-result, context.Canceled)
+
+	brief, stop := context.WithTimeout(limit(t), 20*time.Millisecond)
+	defer stop()
+	is(t, topic.Set(brief, "key", []byte("late")), context.DeadlineExceeded)
+
+	// Neither write holds up a later one, or happens after all.
+	ok(t, node.Resume())
+	ok(t, topic.Set(limit(t), "other", nil))
+	value, err := topic.Get("key")
+	ok(t, err)
+	if value != nil {
+		t.Fatalf("the key has the value %q", value.Content)
+	}
+}
+
+// The second write usually begins during the first one's first attempt, which gives up its place in the library's queue.
+func TestWritesThatWaitKeepTheirOrder(t *testing.T) {
+	node, topic := loneWriter(t)
+	for round := range 20 {
+		key := fmt.Sprint("key/", round)
+		ok(t, node.Suspend())
+		first := beginSet(limit(t), topic, key, "first")
+		untilGoroutinesIn(t, 1, "_Cfunc_dtt_topic_set", "dtt.wait")
+		second := beginSet(limit(t), topic, key, "second")
+		untilGoroutinesIn(t, 2, "dtt.wait")
+
+		ok(t, node.Resume())
+		ok(t, <-first)
+		ok(t, <-second)
+		value, err := topic.Get(key)
+		ok(t, err)
+		if string(value.Content) != "second" {
+			t.Fatalf("the write %q has won", value.Content)
+		}
+	}
+}
+
+// Closing comes during the first attempt or the second one, with other writes behind it.
+func TestClosingEndsWritesThatWait(t *testing.T) {
+	for _, closes := range []string{"topic", "node"} {
+		node, topic := loneWriter(t)
+		ok(t, node.Suspend())
+		var results []<-chan error
+		for range 8 {
+			results = append(results, beginSet(limit(t), topic, "key", "content"))
+		}
+		untilGoroutinesIn(t, 1, "_Cfunc_dtt_topic_set", "dtt.wait")
+
+		if closes == "topic" {
+			ok(t, topic.Close())
+		} else {
+			ok(t, node.Close())
+		}
+		for _, result := range results {
+			is(t, <-result, dtt.ErrClosed)
+		}
+		is(t, topic.Delete(limit(t), "key"), dtt.ErrClosed)
+	}
+}
+
+func TestAWriteThatFailsAtOnceHasItsOwnError(t *testing.T) {
+	_, topic := loneWriter(t)
+	is(t, topic.Set(limit(t), "key/#", nil), dtt.ErrInvalidArgument)
+	is(t, topic.Set(limit(t), "key", make([]byte, 64<<10+1)), dtt.ErrTooLarge)
+	ok(t, topic.Set(limit(t), "key", nil))
+}
