@@ -91,7 +91,12 @@ async fn deliver_photo(author: &Member, readers: &[Member]) -> f64 {
 async fn receives_photo(events: &mut Events, author: &Member) {
     loop {
         match next_delivery(events).await {
-            Event::Received(message) if message.content.len() == PHOTO_BYTES && message.author == Some(author.id()) => return,
+            Event::Received(message)
+                if message.content.len() == PHOTO_BYTES
+                    && message.origin.is_some_and(|it| it.author == author.id()) =>
+            {
+                return;
+            }
             Event::Received(_) => {}
             lost => panic!("{lost:?}"),
         }
@@ -119,7 +124,7 @@ fn a_photo_crosses_a_weak_link_during_a_chat_in_a_large_team() {
                 "{shape:?}: {upload:.1} s up, {download:.1} s down, {} neighbors",
                 team.phone.topic.neighbors().len()
             );
-            assert!(upload.max(download) < 5.0 * PHOTO_SECONDS);
+            assert!(upload.max(download) < 4.0 * PHOTO_SECONDS);
             team.end();
         }
     });
