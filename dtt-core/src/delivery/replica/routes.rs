@@ -112,13 +112,16 @@ impl Choice<'_> {
         // A false claim may have settled the highest number.
         let numbers = Ranges::of(next, next.saturating_add(1));
         let gossip_source = self.gossip_source(id);
+        let id = *id;
         let is_incomplete = matches!(session.waiting.get(&next), Some((_, Slot::Incomplete)));
-        let author = id.author;
 
         self.links.active_remote().filter(move |(peer, link)| {
-            let is_offering = link.fetch.is_credible() && link.has_promised(id, &numbers) && !has_refused(peer);
+            let is_offering = link.fetch.is_credible() && link.has_promised(&id, &numbers) && !has_refused(peer);
             // An author holds its message before its Have says so, and on a weak link that Have may be far behind the envelope.
-            let is_author_asked = is_incomplete && **peer == author && link.is_neighbor() && !has_refused(peer);
+            // After a restart, the author may have gone past the message without holding it.
+            let has_passed = link.fetch.offers.get(&id).is_some_and(|offer| offer.settled > next);
+            let is_author = **peer == id.author && link.is_neighbor();
+            let is_author_asked = is_incomplete && is_author && !has_passed && !has_refused(peer);
             is_offering || is_author_asked || gossip_source == Some(**peer)
         })
     }

@@ -3,8 +3,12 @@
 use super::{fixtures::*, node::*};
 use crate::{
     base::congestion::Congestion,
+    delivery::replica::{Arrival, Verified},
     gossip::NeighborKind,
-    wire::v2::replication::{Update, Watch},
+    wire::v2::{
+        Detached,
+        replication::{Have, Update, Watch},
+    },
 };
 
 /// A leaf that closes could not wait until its host has requested the last messages.
@@ -29,4 +33,24 @@ fn a_node_with_a_weak_downlink_pauses_the_gossip_of_a_full_member_but_not_of_a_l
 
     let is_paused = watchers.map(|task| node.frames(task).iter().any(|it| matches!(it, Update::Routes(_, true))));
     assert_eq!(is_paused, [true, false]);
+}
+
+/// The routes of the other members would keep this node's download open, and that download would keep their routes.
+#[test]
+fn an_author_is_the_source_of_a_download_unless_it_has_gone_past_the_message() {
+    for (settled, has_route) in [(0, true), (1, false)] {
+        let (mut node, id) = (Node::plain(), session(2));
+        node.meet(2, PLAIN).until(5000);
+        let watcher = node.serve(1, &Watch { wants_routes: true, ..watch() }).0;
+
+        let payload = Some(Detached { root: [0; 32], length: 9 });
+        node.receive(&Verified { payload, ..node.verified(id, 0) }, Arrival::Gossip);
+        node.have(2, Have { settled, ..claim(id, 1, 0) });
+        for now in [8000, 8600] {
+            node.until(now).input(|replica| replica.choose_sources(0));
+        }
+
+        let is_route = |update: &Update| matches!(update, Update::Routes(routes, _) if !routes.is_empty());
+        assert_eq!(node.frames(watcher).iter().any(is_route), has_route);
+    }
 }
