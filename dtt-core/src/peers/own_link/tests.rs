@@ -55,8 +55,8 @@ impl Polls {
 
 #[test]
 fn a_link_is_weak_only_if_all_paths_keep_a_queue_at_a_slow_rate() {
-    let cases: [(&str, u32, &[u64], u64, bool, bool); 8] = [
-        ("all paths have a queue", 3, &[331, 331], 8_000, false, true),
+    let cases = [
+        ("all paths have a queue", 3, &[331, 331][..], 8_000, false, true),
         ("the queues are short", 40, &[330, 330], 8_000, false, false),
         ("a radio stalls for a moment", 2, &[900, 900], 8_000, false, false),
         ("the only path's queue may be at its other end", 40, &[900], 8_000, false, false),
