@@ -24,9 +24,9 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.10"
+          python-version: "3.15"
       # The least version that the README allows, before the cache takes the version for a key.
-      - run: rustup toolchain install 1.91 --profile minimal --no-self-update && rustup default 1.91
+      - run: rustup toolchain install 1.100 --profile minimal --no-self-update && rustup default 1.100
       - uses: Swatinem/rust-cache@v2
       - run: make demo
       - run: make test

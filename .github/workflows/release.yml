@@ -13,8 +13,7 @@ concurrency: release
 permissions:
   contents: read
 env:
-  # A Rust before 1.98 cannot strip every library for macOS: see tools/dist/strip. 1.98.0 miscompiles some vtables: rust-lang/rust#161441.
-  RUSTUP_TOOLCHAIN: "1.98.1"
+  RUSTUP_TOOLCHAIN: "1.100.1"
   DTT_ADDRESS: github.com/${{ github.repository }}
 jobs:
   version:
@@ -190,7 +189,7 @@ jobs:
       - if: matrix.registry == 'npm'
         uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
           check-latest: true
           package-manager-cache: false
       # Staged publishing needs npm 11.15.

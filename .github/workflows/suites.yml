@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     # .ci/run installs Debian's packages. The network lab and mmdebstrap need root with namespaces and mounts.
     container:
-      image: rust:1.98-bookworm
+      image: rust:1.100-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v5
@@ -31,14 +31,21 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           echo "CARGO_TARGET_DIR=$GITHUB_WORKSPACE/target" >>"$GITHUB_ENV"
           apt-get update -q
-      # Debian's Go and Node.js are too old.
+      # Debian's Python, Java, Go and Node.js are too old.
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: actions/setup-go@v6
         with:
           go-version-file: go/go.mod
           cache: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
           package-manager-cache: false
       - uses: actions/cache@v5
         with:

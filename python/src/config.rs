@@ -12,7 +12,7 @@ use pyo3::{
     types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PySequence, PyString, PyTuple},
 };
 
-use crate::{bytes::wrong_type, calling, error::Fault, ids::SecretKey};
+use crate::{bytes::wrong_type, error::Fault, ids::SecretKey};
 
 const LOG_LIMITS: [&str; 2] = ["log.keep", "log.size"];
 
@@ -83,7 +83,7 @@ fn time(row: &Row, value: &Bound<'_, PyAny>) -> PyResult<String> {
 
 /// A `str` or an `os.PathLike`, as text.
 fn path(row: &Row, value: &Bound<'_, PyAny>) -> PyResult<String> {
-    let path = calling::path(value).map_err(|_| wrong_type(row.key, "str or os.PathLike", value))?;
+    let path = value.extract::<std::path::PathBuf>().map_err(|_| wrong_type(row.key, "str or os.PathLike", value))?;
     let text = path.into_os_string().into_string();
     let text = text.map_err(|path| Fault::argument(row.key, format!("{path:?} is not UTF-8")))?;
     // As an option's text, this word alone would mean the default.

@@ -5,8 +5,6 @@ use std::borrow::Cow;
 use dtt_core::{Error, ErrorKind, Refusal};
 use pyo3::{prelude::*, sync::PyOnceLock, types::PyAny};
 
-use crate::calling;
-
 /// The exception class: the number of an [`ErrorKind`], or a kind that only Python has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FaultKind(u16);
@@ -74,7 +72,7 @@ impl From<Fault> for PyErr {
         static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         Python::attach(|py| {
             let arguments = (fault.kind.0, fault.message, fault.refusal.map(Refusal::name));
-            let made = MAKE.import(py, "dtt._errors", "of_kind").and_then(|make| calling::call(make, arguments));
+            let made = MAKE.import(py, "dtt._errors", "of_kind").and_then(|make| make.call1(arguments));
             made.map_or_else(|error| error, PyErr::from_value)
         })
     }

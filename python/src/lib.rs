@@ -8,7 +8,6 @@
 
 mod bytes;
 mod call;
-mod calling;
 mod config;
 mod diagnosis;
 mod error;

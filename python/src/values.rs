@@ -10,14 +10,14 @@ use pyo3::{
     types::{PyBytes, PyDict},
 };
 
-use crate::{calling, error::Fault, ids::NodeId, queue::wait, runtime, time::datetime};
+use crate::{error::Fault, ids::NodeId, queue::wait, runtime, time::datetime};
 
 /// A `dtt.Value`.
 pub(crate) fn value<'py>(py: Python<'py>, value: &Value) -> PyResult<Bound<'py, PyAny>> {
     static CLASS: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let content = value.content.as_ref().map(|content| PyBytes::new(py, content));
     let fields = (&value.key, content, NodeId(value.author), datetime(py, value.sent_at)?, value.replayed);
-    calling::call(CLASS.import(py, "dtt._values", "Value")?, fields)
+    CLASS.import(py, "dtt._values", "Value")?.call1(fields)
 }
 
 /// A dictionary of `dtt.Value` by key.

@@ -78,7 +78,7 @@ impl Record {
     }
 
     pub(super) fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
-        Zeroizing::new(postcard::to_allocvec(self).unwrap_or_default())
+        Zeroizing::new(postcard::to_vec(self).unwrap_or_default())
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {

@@ -68,10 +68,10 @@ const LENGTH: usize = size_of::<u32>();
 /// A message with its length; `None` if it is longer than peers read.
 pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
     let mut frame = match message {
-        Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
+        Message::Membership(message) => [&[0; LENGTH][..], &postcard::to_vec(message).ok()?].concat(),
         Message::WithRole(message, role) => {
             let (bytes, _) = ROLES.iter().find(|(_, other)| other == role)?;
-            [&postcard::to_extend(message, vec![0; LENGTH]).ok()?[..], bytes].concat()
+            [&[0; LENGTH][..], &postcard::to_vec(message).ok()?, bytes].concat()
         }
         Message::Epoch(epoch) => [&[0; LENGTH], EMPTY_ANNOUNCEMENT, &epoch.0.to_be_bytes()].concat(),
         Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[PLUMTREE_TAG]].concat()),
@@ -142,7 +142,7 @@ pub(crate) fn max_content(max_message_size: usize) -> usize {
 /// iroh-gossip's round has no constructor, and the same encoding.
 pub(super) fn delivery_scope(scope: plumtree::Scope) -> DeliveryScope {
     let mut buffer = [0; 4];
-    let converted = postcard::to_slice(&scope, &mut buffer).and_then(|bytes| postcard::from_bytes(bytes));
+    let converted = postcard::to_slice(&scope, &mut buffer).ok().and_then(|bytes| postcard::from_bytes(bytes).ok());
     converted.unwrap_or(DeliveryScope::Neighbors)
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn encode(address: &EndpointAddr, policy: AddressHints, max_message_s
     let write = |relay: Option<&RelayUrl>, max_direct: usize, max_hints: usize| {
         let info = AddrInfo { relay: relay.cloned(), direct: direct.iter().take(max_direct).copied().collect() };
         // An address is plain data, so encoding it into memory does not fail.
-        let mut data = postcard::to_allocvec(&info).unwrap_or_default();
+        let mut data = postcard::to_vec(&info).unwrap_or_default();
         data.extend(encode_hints(hints.iter().take(max_hints).map(|hint| (HintOwner::Publisher, hint))));
         Some(data).filter(|data| data.len() <= max_len)
     };
@@ -111,7 +111,7 @@ mod tests {
                 let data = encode(&address, AddressHints::All, size);
                 let peers = vec![(id, Some(data.clone())); 8];
                 // A shuffle, as iroh-gossip's state machine writes it.
-                let shuffle = postcard::to_allocvec(&(0u8, 2u8, id, peers, u16::MAX)).unwrap();
+                let shuffle = postcard::to_vec(&(0u8, 2u8, id, peers, u16::MAX)).unwrap();
                 assert!(shuffle.len() < size, "{} bytes in {size}", shuffle.len());
                 assert!(decode(id, &data).0.is_some_and(|found| found.ip_addrs().next().is_some()), "{size}");
                 assert!(crate::gossip::frame::decode(&shuffle, size).is_some(), "it is one");

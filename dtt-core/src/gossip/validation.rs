@@ -165,7 +165,7 @@ mod tests {
 
     fn gossip(id_of: &str, content: &str, scope: Scope) -> Message {
         let id: [u8; 32] = blake3::hash(id_of.as_bytes()).into();
-        let bytes = postcard::to_allocvec(&(id, content, scope)).unwrap();
+        let bytes = postcard::to_vec(&(id, content, scope)).unwrap();
         Message::Tree(Tree::Gossip(postcard::from_bytes(&bytes).unwrap()))
     }
 

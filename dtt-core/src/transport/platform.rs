@@ -58,7 +58,7 @@ pub(super) fn uses_proxy(relay: &RelayUrl, exceptions: &str) -> bool {
     // The matcher compares names as text, and the names of the default relays end in a dot.
     let exceptions: Vec<_> = exceptions.split(',').map(|name| name.trim().trim_end_matches('.')).collect();
     // A matcher hides the password of a proxy, so this one decides only about the exceptions.
-    let matcher = Matcher::builder().all("http://proxy").no(exceptions.join(",")).build();
+    let matcher = Matcher::builder().all("http://proxy").no(exceptions.join(",")).build_lossy();
     without_final_dot(relay).as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_some())
 }
 

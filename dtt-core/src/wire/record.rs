@@ -19,7 +19,7 @@ impl RecordContent {
 
     /// Encodes a value.
     pub fn from_arbitrary<T: Serialize>(from: &T) -> Result<Self, RecordError> {
-        postcard::to_allocvec(from).map(Self).map_err(|_| RecordError::Content)
+        postcard::to_vec(from).map(Self).map_err(|_| RecordError::Content)
     }
 }
 

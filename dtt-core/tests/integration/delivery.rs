@@ -54,7 +54,7 @@ async fn an_outsider_gets_no_answer_and_a_greedy_member_not_too_many() {
     let session = (*first.author.as_bytes(), first.session, true);
     let everything = vec![(session, vec![(0u64, 1000u64)])];
     // It takes no payloads, has no partial downloads, and sets no limit.
-    let question = postcard::to_allocvec(&(WANT, everything, [0u8; 3])).unwrap();
+    let question = postcard::to_vec(&(WANT, everything, [0u8; 3])).unwrap();
     let liar = Liar::to(&a, 1 << 20).await;
     assert_eq!(ask(&liar.connection, &[7; 32], &question).await, None, "an outsider");
     assert_eq!(ask(&liar.connection, &one.id().hash(), &question).await, None, "one that knows the topic's id");
@@ -74,7 +74,7 @@ async fn an_outsider_gets_no_answer_and_a_greedy_member_not_too_many() {
     let most = (20 << 20) + (start.elapsed().as_secs() as usize + 1) * (1 << 20);
     assert!(all <= most, "{all} bytes, {most} are allowed");
     // Nobody has this payload.
-    let question = postcard::to_allocvec(&(GET_PAYLOAD, Detached { root: [7; 32], length: 5_000 })).unwrap();
+    let question = postcard::to_vec(&(GET_PAYLOAD, Detached { root: [7; 32], length: 5_000 })).unwrap();
     assert_eq!(ask(&liar.connection, &header, &question).await, Some(vec![]));
     // The others are served as before.
     let mut events = two.subscribe();

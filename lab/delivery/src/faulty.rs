@@ -282,7 +282,7 @@ fn forged(envelope: &Envelope, bytes: &[u8]) -> Vec<u8> {
 /// It has the right id, so that the gossip layer takes it.
 fn gossip_frame(kind: u8, envelope: &[u8], payload: &[u8], scope: &[u8]) -> Vec<u8> {
     let content = [envelope, payload].concat();
-    let fields = postcard::to_allocvec(&(blake3::hash(envelope).as_bytes(), content.len())).expect("it is plain data");
+    let fields = postcard::to_vec(&(blake3::hash(envelope).as_bytes(), content.len())).expect("it is plain data");
     [&[1, kind], &fields[..], &content, scope].concat()
 }
 

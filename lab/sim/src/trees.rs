@@ -78,7 +78,7 @@ fn measure(rules: Rules, members: NodeId, neighbors: usize) -> Figures {
 
 fn size(message: &Message) -> usize {
     match message {
-        Message::Iroh(message) => postcard::to_allocvec(message).map_or(0, |bytes| bytes.len()),
+        Message::Iroh(message) => postcard::to_vec(message).map_or(0, |bytes| bytes.len()),
         Message::Tree(message) => 1 + message.append_to(Vec::new()).len(),
     }
 }

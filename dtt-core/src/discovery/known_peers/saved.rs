@@ -42,7 +42,7 @@ impl SavedPeer {
     /// The flags follow the list, where releases before 9 ignore them.
     pub(crate) fn encode(peers: &[Self]) -> Vec<u8> {
         let list: Vec<_> = peers.iter().map(|peer| (&peer.address, peer.seen)).collect();
-        let mut bytes = postcard::to_stdvec(&list).unwrap_or_default();
+        let mut bytes = postcard::to_vec(&list).unwrap_or_default();
         bytes.extend(peers.iter().map(|peer| peer.flags));
         bytes
     }

@@ -197,7 +197,7 @@ proptest! {
 
     #[test]
     fn any_flags_leave_the_peer_known(seen in UNIX.., flags in prop::collection::vec(any::<u8>(), 0..3)) {
-        let bytes = [postcard::to_stdvec(&vec![(peer(1), seen)]).unwrap(), flags].concat();
+        let bytes = [postcard::to_vec(&vec![(peer(1), seen)]).unwrap(), flags].concat();
         let mut node = Node::restarted(Leaf, &[], SavedPeer::decode(&bytes).unwrap());
         prop_assert_eq!(node.table.plan(node.now, &mut node.rng).len(), 1);
     }

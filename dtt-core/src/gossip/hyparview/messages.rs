@@ -56,13 +56,13 @@ impl<P: PeerIdentity> SwarmMessage<P> {
     /// `None` for a message of the broadcast layer.
     pub(super) fn decode(message: &Message<P>) -> Option<Self> {
         let Message::Swarm(private) = message else { return None };
-        let bytes = postcard::to_allocvec(private).ok()?;
+        let bytes = postcard::to_vec(private).ok()?;
         postcard::from_bytes(&bytes).ok()
     }
 
     /// `None` only if iroh-gossip has changed its encoding.
     pub(super) fn encode(&self) -> Option<Message<P>> {
-        let bytes = postcard::to_allocvec(self).ok()?;
+        let bytes = postcard::to_vec(self).ok()?;
         postcard::from_bytes(&bytes).ok().map(Message::Swarm)
     }
 

@@ -67,6 +67,7 @@ impl Message {
         if let Self::Gossip(gossip) | Self::Push(gossip) = self {
             bytes.reserve_exact(gossip.content.len() + size_of::<Gossip>());
         }
-        postcard::to_extend(self, bytes).expect("plain data is encoded into memory")
+        postcard::to_extend(self, &mut bytes).expect("plain data is encoded into memory");
+        bytes
     }
 }

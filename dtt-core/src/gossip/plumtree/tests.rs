@@ -322,7 +322,7 @@ fn the_first_four_messages_are_those_of_iroh_gossip() {
         let bytes = message.append_to(vec![1]);
         let theirs: iroh_gossip::proto::topic::Message<u32> = postcard::from_bytes(&bytes).unwrap();
         assert!(format!("{theirs:?}").contains(name), "{theirs:?}");
-        assert_eq!(postcard::to_allocvec(&theirs).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&theirs).unwrap(), bytes);
         assert_eq!(Message::from_bytes(&bytes[1..]), Some(message));
     }
 }

@@ -97,7 +97,7 @@ struct Origin {
 /// The row of an [`Origin`] for a file that takes the place of another. `None` if the row is not about that other file.
 pub(super) fn inherit_origin(row: &[u8], old: &DatabaseFile, new: &DatabaseFile) -> Option<Vec<u8>> {
     let origin = postcard::from_bytes::<Origin>(row).ok().filter(|origin| origin.is_of(old))?;
-    postcard::to_allocvec(&Origin { identity: new.identity(), ..origin }).ok()
+    postcard::to_vec(&Origin { identity: new.identity(), ..origin }).ok()
 }
 
 impl Origin {
@@ -337,7 +337,7 @@ impl Database {
     fn append_or_checkpoint(&self, commits: &mut Commits, change: &Change) -> Result<()> {
         let Some(redo) = &mut commits.redo else { return self.restart(commits, change) };
         let room = probe::limit("redo_bytes", MAX_REDO_BYTES).saturating_sub(redo.len() + redo_records::OVERHEAD);
-        let encoded = if change.least_size() < room { postcard::to_allocvec(change).ok() } else { None };
+        let encoded = if change.least_size() < room { postcard::to_vec(change).ok() } else { None };
         let Some(encoded) = encoded.filter(|encoded| encoded.len() <= room) else {
             return self.commit_durably(commits, |writing| change.apply(writing));
         };
@@ -395,7 +395,7 @@ impl Database {
 
         let committed = self.commit(Durability::Immediate, |writing| {
             let value = work(writing)?;
-            let origin = postcard::to_allocvec(&self.origin()).unwrap_or_default();
+            let origin = postcard::to_vec(&self.origin()).unwrap_or_default();
             writing.open_table(METADATA)?.insert(schema::ORIGIN, &origin[..])?;
             mark(writing, head, commits.redo.is_some())?;
             Ok(value)
@@ -517,7 +517,7 @@ pub(crate) fn mark_backup(writing: &WriteTransaction) -> Result<()> {
 
 /// Records the state of the redo log, and whether the database needs that file from now on.
 fn mark(writing: &WriteTransaction, head: Head, has_redo: bool) -> Result<()> {
-    writing.open_table(METADATA)?.insert(schema::HEAD, &postcard::to_allocvec(&head).unwrap_or_default()[..])?;
+    writing.open_table(METADATA)?.insert(schema::HEAD, &postcard::to_vec(&head).unwrap_or_default()[..])?;
     if !has_redo {
         return schema::mark_closed(writing);
     }

@@ -59,7 +59,7 @@ pub(crate) fn access_files(database: &Path, check: &dyn DiskCheck) -> io::Result
         if let Some(name) = name.and_then(|name| str::from_utf8(name).ok()).filter(|name| is_access_name(name))
             && let Some(file) = side_file::read(&path, check)?
         {
-            let value = postcard::to_allocvec(&(name, file)).unwrap_or_default();
+            let value = postcard::to_vec(&(name, file)).unwrap_or_default();
             found.push((path, RowChange::of(Kind::AccessFile, &[&redo_records::hash(&[&value])], Some(value))));
         }
     }

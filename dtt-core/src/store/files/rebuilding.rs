@@ -368,7 +368,7 @@ fn infer_file_rows(redo: Option<&[u8]>) -> Rows {
     };
 
     let head = Head { id: frames::id_of(redo).unwrap_or_default(), ..Head::default() };
-    let head = postcard::to_allocvec(&head).unwrap_or_default();
+    let head = postcard::to_vec(&head).unwrap_or_default();
     [(schema::FORMAT.to_vec(), vec![format::OPEN]), (schema::HEAD.to_vec(), head)].into()
 }
 

@@ -35,7 +35,7 @@ pub(crate) enum Salvage {
 impl Salvage {
     /// Its key follows from its content, so finding it twice stores it once.
     pub(crate) fn row(&self, topic: &TopicNumber) -> RowChange {
-        let value = postcard::to_allocvec(self).unwrap_or_default();
+        let value = postcard::to_vec(self).unwrap_or_default();
         RowChange::of(Kind::Salvage, &[topic, &redo_records::hash(&[&value])], Some(value))
     }
 

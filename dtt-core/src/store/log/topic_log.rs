@@ -653,7 +653,7 @@ impl Log {
     }
 
     pub(crate) fn seal(&self, associated_data: &[u8], value: &impl Serialize) -> Vec<u8> {
-        self.key.seal(associated_data, &postcard::to_allocvec(value).unwrap_or_default())
+        self.key.seal(associated_data, &postcard::to_vec(value).unwrap_or_default())
     }
 
     /// `None` if it is damaged, or of format 1.

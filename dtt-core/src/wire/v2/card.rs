@@ -64,12 +64,12 @@ impl Card {
     /// Appends as many of the member's `further` neighbors as fit.
     pub(crate) fn sign_with(&self, topic: &TopicId, key: &SigningKey, further: &[IdPrefix]) -> Bytes {
         // Numbers, text and bytes always encode into memory.
-        let mut rest = postcard::to_allocvec(self).unwrap_or_default();
+        let mut rest = postcard::to_vec(self).unwrap_or_default();
         let weakness: &[u8] = if self.is_weak { WEAK } else { &[] };
         if !further.is_empty() || self.is_weak {
             let taken = SIGNATURE + rest.len() + LIST_LENGTH + weakness.len();
             let room = Self::MAX_BYTES.saturating_sub(taken) / size_of::<IdPrefix>();
-            rest.extend(postcard::to_allocvec(&further[..further.len().min(room)]).unwrap_or_default());
+            rest.extend(postcard::to_vec(&further[..further.len().min(room)]).unwrap_or_default());
             rest.extend(weakness);
         }
         let signature = key.sign(&signed(topic, &rest));

@@ -43,7 +43,7 @@ pub trait Frame: Serialize + DeserializeOwned {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {

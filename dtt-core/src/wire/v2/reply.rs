@@ -34,7 +34,7 @@ impl Reply {
             other => other.clone(),
         };
         // Numbers and text always encode into memory.
-        postcard::to_allocvec(&cut).unwrap_or_default()
+        postcard::to_vec(&cut).unwrap_or_default()
     }
 
     /// Reads a frame. `None` if it is malformed, or if a later version has written it.

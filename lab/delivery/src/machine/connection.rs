@@ -239,7 +239,7 @@ impl Side {
     fn take_packets(&self, from: &Self) {
         let (now, mut to_acknowledge) = (Instant::now(), None);
         loop {
-            let Some((sent_at, _, packet)) = pop_front_if(&mut lock(&self.in_flight), |(_, at, _)| *at <= now) else {
+            let Some((sent_at, _, packet)) = lock(&self.in_flight).pop_front_if(|(_, at, _)| *at <= now) else {
                 break;
             };
             let mut counters = lock(&self.counters);
@@ -626,7 +626,7 @@ impl AsyncRead for Reader {
                 let taken = chunk.len().min(out.remaining());
                 out.put_slice(&chunk[..taken]);
                 chunk.advance(taken);
-                pop_front_if(&mut pipe.chunks, |chunk| chunk.is_empty());
+                pipe.chunks.pop_front_if(|chunk| chunk.is_empty());
                 pipe.unread -= taken;
                 pipe.wake();
             }
@@ -644,9 +644,4 @@ impl Drop for Reader {
             self.0.end.send(Packet::Stop(self.0.pipe.clone()));
         }
     }
-}
-
-/// `VecDeque` has this method only from Rust 1.93 on.
-fn pop_front_if<T>(queue: &mut VecDeque<T>, is_due: impl FnOnce(&T) -> bool) -> Option<T> {
-    if queue.front().is_some_and(is_due) { queue.pop_front() } else { None }
 }

@@ -74,5 +74,5 @@ impl Dropped {
 }
 
 fn key(id: &SessionId) -> u64 {
-    hash64(&postcard::to_allocvec(id).unwrap_or_default())
+    hash64(&postcard::to_vec(id).unwrap_or_default())
 }
