@@ -1,6 +1,6 @@
 //! The calling side of replication: the tasks that watch a peer and fetch from it.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -75,7 +75,11 @@ impl Client {
     pub(super) async fn watch(self, is_neighbor: bool, requests: mpsc::UnboundedReceiver<WatchRequest>) {
         let peers = &self.control.peers;
         let ended = if is_neighbor {
-            self.follow(is_neighbor, requests).await
+            tokio::select! {
+                biased;
+                ended = self.follow(is_neighbor, requests) => ended,
+                never = self.close_after_eviction() => match never {},
+            }
         } else {
             let _in_use = peers.usage().request(self.peer);
             // If the peer has restarted, the connection may be that of its earlier process.
@@ -83,6 +87,17 @@ impl Client {
         };
         tracing::debug!(target: "dtt::topic", ?ended, "a watch has ended");
         self.delivery.update(|replica| replica.watch_ended(self.task));
+    }
+
+    /// The watch of an evicted neighbor goes on. Gossip no longer reports that peer's death, so a call would wait for it much longer.
+    async fn close_after_eviction(&self) -> Infallible {
+        loop {
+            self.control.peers.declared_gone(self.peer).await;
+            if !self.delivery.replica().is_neighbor(&self.task.peer) {
+                self.control.peers.close_if_gone(&self.peer);
+            }
+            sleep(timers::PROBE_INTERVAL).await;
+        }
     }
 
     async fn follow(

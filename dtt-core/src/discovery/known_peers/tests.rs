@@ -269,3 +269,16 @@ fn a_call_beside_a_full_member_adds_no_dial() {
     assert!(!node.table.begin_call(node.now));
     assert!(node.dials(10 * MINUTE).len() <= 1);
 }
+
+/// A weak member would leave this node again after each join.
+#[test]
+fn a_node_with_few_neighbors_dials_a_weak_peer_only_if_it_has_none() {
+    let mut node = Node::new(FullMember, &[]);
+    node.table.profile.wanted_neighbors = 4;
+    node.meet(1, FullMember).meet(2, FullMember).part(2, Answered);
+    assert_eq!(node.dialed(), [2]);
+
+    node.table.weak_peers = vec![peer(2).id];
+    assert!(node.dialed().is_empty());
+    assert_eq!(node.part(1, Lost).dialed(), [1, 2]);
+}

@@ -318,6 +318,15 @@ mod tests {
     }
 
     #[test]
+    fn a_node_remembers_the_latest_64_weak_peers() {
+        let mut weakness = Weakness::default();
+        for peer in 0..=64u32 {
+            weakness.note_peer(peer, true);
+        }
+        assert_eq!(weakness.peers, Vec::from_iter(1..=64));
+    }
+
+    #[test]
     fn members_that_are_all_weak_keep_their_neighbors() {
         let mut team = Team::new(&[Role::Member; 4]);
         team.congest(&[0, 1, 2, 3]);

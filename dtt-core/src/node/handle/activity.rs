@@ -249,8 +249,7 @@ impl Node {
     async fn run_sync(&self, limit: Duration, reports: Reports) -> Result<(SyncReport, Option<Error>)> {
         let inner = &self.inner;
         let begin = Instant::now();
-        let own_link = inner.gossip.peers().own_link();
-        own_link.begin_sync();
+        let on_own_link = inner.gossip.peers().own_link().begin_sync();
         let syncing = Syncing::begin(&inner.activity);
         let is_in_background = syncing.1.mode != Mode::Active;
         let reserve = if is_in_background { timers::SYNC_RESERVE.min(limit / 4) } else { Duration::ZERO };
@@ -272,7 +271,7 @@ impl Node {
             () = syncing.interrupted() => SyncEnd::Interrupted,
             end = timeout(limit - reserve, Box::pin(sync)) => end.unwrap_or(SyncEnd::TimedOut),
         };
-        own_link.end_sync(matches!(end, SyncEnd::TimedOut));
+        on_own_link.end(matches!(end, SyncEnd::TimedOut));
         drop(syncing);
         inner.settle((limit - reserve / 2).saturating_sub(begin.elapsed())).await;
         if self.is_closed() {

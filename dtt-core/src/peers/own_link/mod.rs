@@ -1,4 +1,4 @@
-//! This node's own link to the network, which all its connections share. "Weak links" in `spec/replication.md` states the rules.
+//! This node's own link to the network, which all its connections share. "A weak member" in `spec/connectivity.md` states the rules.
 //!
 //! A new connection costs about 20 kB in each direction, which takes seconds on a weak link. Meanwhile other packets are late, lateness
 //! makes nodes dial, and those dials make the packets later still. So [`judge`] finds out whether the link is weak, and on a weak link all
@@ -41,6 +41,24 @@ pub(crate) struct OwnLink {
 struct State {
     judge: Judge,
     turns: Turns,
+}
+
+/// Tells the turns how a `sync` has ended. One that is canceled has been cut short too.
+pub(crate) struct RunningSync<'a> {
+    own_link: &'a OwnLink,
+    has_timed_out: bool,
+}
+
+impl RunningSync<'_> {
+    pub(crate) fn end(mut self, has_timed_out: bool) {
+        self.has_timed_out = has_timed_out;
+    }
+}
+
+impl Drop for RunningSync<'_> {
+    fn drop(&mut self) {
+        self.own_link.lock().turns.end_sync(self.has_timed_out);
+    }
 }
 
 impl OwnLink {
@@ -124,12 +142,9 @@ impl OwnLink {
         self.lock().turns.busiest = Some(peer);
     }
 
-    pub(crate) fn begin_sync(&self) {
+    pub(crate) fn begin_sync(&self) -> RunningSync<'_> {
         self.lock().turns.begin_sync();
-    }
-
-    pub(crate) fn end_sync(&self, has_timed_out: bool) {
-        self.lock().turns.end_sync(has_timed_out);
+        RunningSync { own_link: self, has_timed_out: true }
     }
 
     /// The node is about to listen again after a suspension.

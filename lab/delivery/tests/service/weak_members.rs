@@ -210,6 +210,25 @@ fn dead_keepers_do_not_hold_up_the_sync_of_a_weak_member() {
     });
 }
 
+/// The member has left these keepers as neighbors, and still watches them on its old connections.
+#[test]
+fn dead_keepers_that_were_neighbors_do_not_hold_up_the_values_of_a_weak_member() {
+    simulate_seeds(1..9, async |mut world| {
+        let team = Team::new(&mut world, Shape { members: 8, keepers: 5, nat: None }, 10_000_000).await;
+        sleep(seconds(10.0)).await;
+        team.machine.set_weak_link(4 * RATE, 1.0);
+        team.begin_chat();
+        deliver_photo(&team.phone, &team.others).await;
+        deliver_photo(&team.others[6], std::slice::from_ref(&team.phone)).await;
+        team.others[..4].iter().for_each(Member::kill);
+
+        let begin = Instant::now();
+        team.phone.call(|topic| async move { topic.values("", seconds(60.0)).await }).await.unwrap();
+        println!("{:?}", begin.elapsed());
+        assert!(begin.elapsed() < seconds(15.0));
+    });
+}
+
 #[test]
 fn a_photo_goes_on_and_is_confirmed_when_the_only_neighbor_dies() {
     simulate(async |mut world| {

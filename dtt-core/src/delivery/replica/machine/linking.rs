@@ -43,6 +43,11 @@ impl Replica {
         self.run_by(now);
     }
 
+    #[cfg(feature = "net")]
+    pub(crate) fn is_neighbor(&self, peer: &PeerId) -> bool {
+        self.links.get(peer).is_some_and(Link::is_neighbor)
+    }
+
     /// On a weak link, the answers that are under way are kept. New ones would wait behind them, and a short `sync` has no time for that.
     fn restart_as_neighbor(&mut self, peer: PeerId) {
         if !self.routes.own_link.is_weak {
