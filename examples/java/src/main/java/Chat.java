@@ -7,8 +7,6 @@ import dtt.NodeConfig;
 import dtt.Testnet;
 import dtt.Topic;
 import dtt.TopicState;
-import java.io.BufferedReader;
-import java.io.InputStreamReader;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletionException;
@@ -35,37 +33,35 @@ public final class Chat {
     private static void chat(String name, String secret) throws Exception {
         Node node = Node.spawn(config()).join();
         Topic topic = node.join(name, secret).join();
-        System.out.println("I am " + node.getId().getShort());
+        IO.println("I am " + node.getId().getShort());
         topic.onEvent(Chat::show);
-        BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
-        for (String line; (line = input.readLine()) != null; ) {
+        for (String line; (line = IO.readln()) != null; ) {
             try {
                 topic.broadcast(line).join();
             } catch (CompletionException failed) {
-                System.out.println("not sent: " + failed.getCause().getMessage());
+                IO.println("not sent: " + failed.getCause().getMessage());
             }
         }
         node.closeAndWait().join();
     }
 
     private static void show(Event event) {
-        if (event instanceof Event.NeighborUp up) {
-            System.out.println("* met " + up.getPeer().getShort());
-        } else if (event instanceof Event.NeighborDown down) {
-            System.out.println("* lost " + down.getPeer().getShort());
-        } else if (event instanceof Event.Received received) {
-            Message message = received.getMessage();
-            // A topic of protocol version 1 does not say who wrote a message.
-            String author = message.getAuthor() == null ? "somebody" : message.getAuthor().getShort();
-            System.out.println(author + (message.getReplayed() ? ", earlier" : "") + ": " + message.getText());
-        } else if (event instanceof Event.Missed missed) {
-            System.out.println("* " + missed.getCount() + " messages of " + missed.getAuthor().getShort() + " are missing");
-        } else if (event instanceof Event.Lagged lagged) {
-            System.out.println("* too slow: " + (lagged.getMissed() == null ? "" : lagged.getMissed() + " ") + "events are missing");
-        } else if (event instanceof Event.StateChanged changed) {
-            System.out.println("* " + WORDS.get(changed.getState()));
-        } else if (event == Event.KeyInUse.INSTANCE) {
-            System.out.println("* another process uses this key");
+        switch (event) {
+            case Event.NeighborUp up -> IO.println("* met " + up.getPeer().getShort());
+            case Event.NeighborDown down -> IO.println("* lost " + down.getPeer().getShort());
+            case Event.Received received -> {
+                Message message = received.getMessage();
+                // A topic of protocol version 1 does not say who wrote a message.
+                String author = message.getAuthor() == null ? "somebody" : message.getAuthor().getShort();
+                IO.println(author + (message.getReplayed() ? ", earlier" : "") + ": " + message.getText());
+            }
+            case Event.Missed missed ->
+                IO.println("* " + missed.getCount() + " messages of " + missed.getAuthor().getShort() + " are missing");
+            case Event.Lagged lagged ->
+                IO.println("* too slow: " + (lagged.getMissed() == null ? "" : lagged.getMissed() + " ") + "events are missing");
+            case Event.StateChanged changed -> IO.println("* " + WORDS.get(changed.getState()));
+            case Event.KeyInUse _ -> IO.println("* another process uses this key");
+            default -> { }
         }
     }
 
