@@ -10,7 +10,7 @@
     <dependency>
       <groupId>org.robolectric</groupId>
       <artifactId>robolectric</artifactId>
-      <version>4.14.1</version>
+      <version>4.19</version>
     </dependency>
     <dependency>
       <groupId>org.robolectric</groupId>
@@ -26,7 +26,7 @@
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-coroutines-android</artifactId>
-      <version>1.10.2</version>
+      <version>1.11.0</version>
       <exclusions>
         <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
       </exclusions>
@@ -35,7 +35,7 @@
     <dependency>
       <groupId>androidx.lifecycle</groupId>
       <artifactId>lifecycle-viewmodel-android</artifactId>
-      <version>2.8.7</version>
+      <version>2.11.1</version>
       <type>aar</type>
       <exclusions>
         <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
@@ -44,7 +44,7 @@
     <dependency>
       <groupId>com.android.tools</groupId>
       <artifactId>r8</artifactId>
-      <version>8.5.35</version>
+      <version>9.6.3</version>
     </dependency>
   </dependencies>
 </project>

@@ -11,11 +11,10 @@
     <profile>
       <id>checkstyle</id>
       <dependencies>
-        <!-- Later versions do not run on Java 17. -->
         <dependency>
           <groupId>com.puppycrawl.tools</groupId>
           <artifactId>checkstyle</artifactId>
-          <version>12.3.1</version>
+          <version>14.6.0</version>
         </dependency>
       </dependencies>
     </profile>
