@@ -1,8 +1,7 @@
-import org.jetbrains.kotlin.gradle.dsl.JvmTarget
-
 plugins {
-    id("com.android.application") version "8.13.0"
-    kotlin("android") version "2.2.21"
+    id("com.android.application") version "9.1.1"
+    // The Android plugin compiles Kotlin itself. This line only selects the version.
+    kotlin("android") version "2.5.0" apply false
 }
 
 android {
@@ -19,12 +18,10 @@ android {
     }
 }
 
-kotlin { compilerOptions { jvmTarget.set(JvmTarget.JVM_17) } }
-
 dependencies {
     implementation("dtt:dtt-android:0.2.0")
     // Local unit tests run on this computer. The jar of `make jar` has its native library, which the AAR lacks.
     testImplementation("dtt:dtt:0.2.0")
     testImplementation("junit:junit:4.13.2")
-    androidTestImplementation("androidx.test:runner:1.6.2")
+    androidTestImplementation("androidx.test:runner:1.7.0")
 }
