@@ -52,19 +52,17 @@ public final class DemoPeer {
                 // Whoever just joined has heard nothing yet.
                 joined.tryAcquire(500, TimeUnit.MILLISECONDS);
             }
-        } catch (InterruptedException | java.util.concurrent.ExecutionException _) {
+        } catch (InterruptedException | java.util.concurrent.ExecutionException end) {
             // The program ends.
         }
     }
 
     private void tell(Event event) {
-        switch (event) {
-            case Event.StateChanged changed when changed.getState() == TopicState.JOINED -> {
-                tell("joined");
-                joined.release();
-            }
-            case Event.Received received -> tell("heard " + received.getMessage().getText().split(" ")[0]);
-            default -> { }
+        if (event instanceof Event.StateChanged changed && changed.getState() == TopicState.JOINED) {
+            tell("joined");
+            joined.release();
+        } else if (event instanceof Event.Received received) {
+            tell("heard " + received.getMessage().getText().split(" ")[0]);
         }
     }
 
@@ -77,6 +75,6 @@ public final class DemoPeer {
 
     /** Tells what has happened for the first time. */
     private synchronized void tell(String what) {
-        if (told.add(what)) IO.println(what);
+        if (told.add(what)) System.out.println(what);
     }
 }
