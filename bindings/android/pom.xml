@@ -37,8 +37,11 @@
       <artifactId>lifecycle-viewmodel-android</artifactId>
       <version>2.11.1</version>
       <type>aar</type>
+      <!-- This leaves androidx.collection, which its ViewModelStore needs. -->
       <exclusions>
-        <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
+        <exclusion><groupId>androidx.core</groupId><artifactId>*</artifactId></exclusion>
+        <exclusion><groupId>org.jetbrains.kotlin</groupId><artifactId>*</artifactId></exclusion>
+        <exclusion><groupId>org.jetbrains.kotlinx</groupId><artifactId>*</artifactId></exclusion>
       </exclusions>
     </dependency>
     <dependency>

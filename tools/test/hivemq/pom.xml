@@ -11,7 +11,7 @@
     <dependency>
       <groupId>com.hivemq</groupId>
       <artifactId>hivemq-community-edition-embedded</artifactId>
-      <version>2026.6</version>
+      <version>2026.5</version>
     </dependency>
   </dependencies>
 </project>
