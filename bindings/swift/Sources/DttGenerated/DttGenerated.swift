@@ -46,6 +46,13 @@ fileprivate extension ForeignBytes {
             data: rawBufferPointer.baseAddress?.assumingMemoryBound(to: UInt8.self)
         )
     }
+
+    init(mutableRawBufferPointer: UnsafeMutableRawBufferPointer) {
+        self.init(
+            len: Int32(mutableRawBufferPointer.count),
+            data: mutableRawBufferPointer.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        )
+    }
 }
 
 // Converter for `&[u8]` / `[ByRef] bytes` arguments.
@@ -84,6 +91,21 @@ fileprivate enum FfiConverterByRefBytes: FfiConverter {
 
     static func write(_ value: Data, into buf: inout [UInt8]) {
         fatalError("ByRef bytes cannot be written to a buffer: zero-copy &[u8] is only supported in argument position, not nested in records/options/etc.")
+    }
+}
+
+// Converter for `&mut [u8]` / `[ByMutRef] bytes` arguments.
+//
+// Zero-copy and foreign -> Rust only, like `FfiConverterByRefBytes`, but the
+// buffer is writable: Rust's writes through the pointer land directly in the
+// caller's `Data`. The scope-bound `lower(_:_body:)` takes the `Data` `inout`
+// and runs the full FFI call inside `withUnsafeMutableBytes`, whose pointer is
+// only valid for the closure's duration.
+fileprivate enum FfiConverterByMutRefBytes {
+    static func lower<R>(_ value: inout Data, _ body: (ForeignBytes) throws -> R) rethrows -> R {
+        return try value.withUnsafeMutableBytes { rawBuf in
+            try body(ForeignBytes(mutableRawBufferPointer: rawBuf))
+        }
     }
 }
 
@@ -823,7 +845,9 @@ fileprivate struct UniffiCallbackInterfaceEventListener {
             uniffiOutReturn: UnsafeMutableRawPointer,
             uniffiCallStatus: UnsafeMutablePointer<RustCallStatus>
         ) in
-            let makeCall = {
+            nonisolated(unsafe) let event = event
+
+            let makeCall: @Sendable () throws -> () = {
                 () throws -> () in
                 guard let uniffiObj = try? FfiConverterTypeEventListener.handleMap.get(handle: uniffiHandle) else {
                     throw UniffiInternalError.unexpectedStaleHandle
@@ -847,7 +871,8 @@ fileprivate struct UniffiCallbackInterfaceEventListener {
             uniffiOutReturn: UnsafeMutableRawPointer,
             uniffiCallStatus: UnsafeMutablePointer<RustCallStatus>
         ) in
-            let makeCall = {
+
+            let makeCall: @Sendable () throws -> () = {
                 () throws -> () in
                 guard let uniffiObj = try? FfiConverterTypeEventListener.handleMap.get(handle: uniffiHandle) else {
                     throw UniffiInternalError.unexpectedStaleHandle
@@ -935,7 +960,7 @@ public func FfiConverterTypeEventListener_lift(_ handle: UInt64) throws -> Event
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeEventListener_lower(_ value: EventListener) -> UInt64 {
+@Sendable public func FfiConverterTypeEventListener_lower(_ value: EventListener) -> UInt64 {
     return FfiConverterTypeEventListener.lower(value)
 }
 
@@ -1067,7 +1092,11 @@ fileprivate struct UniffiCallbackInterfaceLogListener {
             uniffiOutReturn: UnsafeMutableRawPointer,
             uniffiCallStatus: UnsafeMutablePointer<RustCallStatus>
         ) in
-            let makeCall = {
+            nonisolated(unsafe) let level = level
+            nonisolated(unsafe) let target = target
+            nonisolated(unsafe) let text = text
+
+            let makeCall: @Sendable () throws -> () = {
                 () throws -> () in
                 guard let uniffiObj = try? FfiConverterTypeLogListener.handleMap.get(handle: uniffiHandle) else {
                     throw UniffiInternalError.unexpectedStaleHandle
@@ -1158,7 +1187,7 @@ public func FfiConverterTypeLogListener_lift(_ handle: UInt64) throws -> LogList
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeLogListener_lower(_ value: LogListener) -> UInt64 {
+@Sendable public func FfiConverterTypeLogListener_lower(_ value: LogListener) -> UInt64 {
     return FfiConverterTypeLogListener.lower(value)
 }
 
@@ -1270,7 +1299,7 @@ public func FfiConverterTypeRawAppReference_lift(_ handle: UInt64) throws -> Raw
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawAppReference_lower(_ value: RawAppReference) -> UInt64 {
+@Sendable public func FfiConverterTypeRawAppReference_lower(_ value: RawAppReference) -> UInt64 {
     return FfiConverterTypeRawAppReference.lower(value)
 }
 
@@ -1409,7 +1438,7 @@ public func FfiConverterTypeRawCancel_lift(_ handle: UInt64) throws -> RawCancel
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawCancel_lower(_ value: RawCancel) -> UInt64 {
+@Sendable public func FfiConverterTypeRawCancel_lower(_ value: RawCancel) -> UInt64 {
     return FfiConverterTypeRawCancel.lower(value)
 }
 
@@ -1610,7 +1639,7 @@ public func FfiConverterTypeRawEvents_lift(_ handle: UInt64) throws -> RawEvents
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawEvents_lower(_ value: RawEvents) -> UInt64 {
+@Sendable public func FfiConverterTypeRawEvents_lower(_ value: RawEvents) -> UInt64 {
     return FfiConverterTypeRawEvents.lower(value)
 }
 
@@ -1740,7 +1769,7 @@ public func FfiConverterTypeRawListening_lift(_ handle: UInt64) throws -> RawLis
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawListening_lower(_ value: RawListening) -> UInt64 {
+@Sendable public func FfiConverterTypeRawListening_lower(_ value: RawListening) -> UInt64 {
     return FfiConverterTypeRawListening.lower(value)
 }
 
@@ -1876,7 +1905,7 @@ public func FfiConverterTypeRawMemberChanges_lift(_ handle: UInt64) throws -> Ra
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawMemberChanges_lower(_ value: RawMemberChanges) -> UInt64 {
+@Sendable public func FfiConverterTypeRawMemberChanges_lower(_ value: RawMemberChanges) -> UInt64 {
     return FfiConverterTypeRawMemberChanges.lower(value)
 }
 
@@ -2448,7 +2477,7 @@ public func FfiConverterTypeRawNode_lift(_ handle: UInt64) throws -> RawNode {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawNode_lower(_ value: RawNode) -> UInt64 {
+@Sendable public func FfiConverterTypeRawNode_lower(_ value: RawNode) -> UInt64 {
     return FfiConverterTypeRawNode.lower(value)
 }
 
@@ -2678,7 +2707,7 @@ public func FfiConverterTypeRawRequest_lift(_ handle: UInt64) throws -> RawReque
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawRequest_lower(_ value: RawRequest) -> UInt64 {
+@Sendable public func FfiConverterTypeRawRequest_lower(_ value: RawRequest) -> UInt64 {
     return FfiConverterTypeRawRequest.lower(value)
 }
 
@@ -2832,7 +2861,7 @@ public func FfiConverterTypeRawRequests_lift(_ handle: UInt64) throws -> RawRequ
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawRequests_lower(_ value: RawRequests) -> UInt64 {
+@Sendable public func FfiConverterTypeRawRequests_lower(_ value: RawRequests) -> UInt64 {
     return FfiConverterTypeRawRequests.lower(value)
 }
 
@@ -2994,7 +3023,7 @@ public func FfiConverterTypeRawSchedule_lift(_ handle: UInt64) throws -> RawSche
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawSchedule_lower(_ value: RawSchedule) -> UInt64 {
+@Sendable public func FfiConverterTypeRawSchedule_lower(_ value: RawSchedule) -> UInt64 {
     return FfiConverterTypeRawSchedule.lower(value)
 }
 
@@ -3157,7 +3186,7 @@ public func FfiConverterTypeRawTestnet_lift(_ handle: UInt64) throws -> RawTestn
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawTestnet_lower(_ value: RawTestnet) -> UInt64 {
+@Sendable public func FfiConverterTypeRawTestnet_lower(_ value: RawTestnet) -> UInt64 {
     return FfiConverterTypeRawTestnet.lower(value)
 }
 
@@ -4421,7 +4450,7 @@ public func FfiConverterTypeRawTopic_lift(_ handle: UInt64) throws -> RawTopic {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawTopic_lower(_ value: RawTopic) -> UInt64 {
+@Sendable public func FfiConverterTypeRawTopic_lower(_ value: RawTopic) -> UInt64 {
     return FfiConverterTypeRawTopic.lower(value)
 }
 
@@ -4557,7 +4586,7 @@ public func FfiConverterTypeRawWatch_lift(_ handle: UInt64) throws -> RawWatch {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawWatch_lower(_ value: RawWatch) -> UInt64 {
+@Sendable public func FfiConverterTypeRawWatch_lower(_ value: RawWatch) -> UInt64 {
     return FfiConverterTypeRawWatch.lower(value)
 }
 
@@ -4704,7 +4733,10 @@ fileprivate struct UniffiCallbackInterfaceSecretRotation {
             uniffiOutReturn: UnsafeMutablePointer<RustBuffer>,
             uniffiCallStatus: UnsafeMutablePointer<RustCallStatus>
         ) in
-            let makeCall = {
+            nonisolated(unsafe) let topic = topic
+            nonisolated(unsafe) let secretHash = secretHash
+
+            let makeCall: @Sendable () throws -> Data = {
                 () throws -> Data in
                 guard let uniffiObj = try? FfiConverterTypeSecretRotation.handleMap.get(handle: uniffiHandle) else {
                     throw UniffiInternalError.unexpectedStaleHandle
@@ -4795,7 +4827,7 @@ public func FfiConverterTypeSecretRotation_lift(_ handle: UInt64) throws -> Secr
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeSecretRotation_lower(_ value: SecretRotation) -> UInt64 {
+@Sendable public func FfiConverterTypeSecretRotation_lower(_ value: SecretRotation) -> UInt64 {
     return FfiConverterTypeSecretRotation.lower(value)
 }
 
@@ -4866,7 +4898,7 @@ public func FfiConverterTypeAccessEntry_lift(_ buf: RustBuffer) throws -> Access
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeAccessEntry_lower(_ value: AccessEntry) -> RustBuffer {
+@Sendable public func FfiConverterTypeAccessEntry_lower(_ value: AccessEntry) -> RustBuffer {
     return FfiConverterTypeAccessEntry.lower(value)
 }
 
@@ -4975,7 +5007,7 @@ public func FfiConverterTypeAccessList_lift(_ buf: RustBuffer) throws -> AccessL
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeAccessList_lower(_ value: AccessList) -> RustBuffer {
+@Sendable public func FfiConverterTypeAccessList_lower(_ value: AccessList) -> RustBuffer {
     return FfiConverterTypeAccessList.lower(value)
 }
 
@@ -5046,7 +5078,7 @@ public func FfiConverterTypeAccessSources_lift(_ buf: RustBuffer) throws -> Acce
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeAccessSources_lower(_ value: AccessSources) -> RustBuffer {
+@Sendable public func FfiConverterTypeAccessSources_lower(_ value: AccessSources) -> RustBuffer {
     return FfiConverterTypeAccessSources.lower(value)
 }
 
@@ -5197,7 +5229,7 @@ public func FfiConverterTypeBootstrapConfig_lift(_ buf: RustBuffer) throws -> Bo
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeBootstrapConfig_lower(_ value: BootstrapConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeBootstrapConfig_lower(_ value: BootstrapConfig) -> RustBuffer {
     return FfiConverterTypeBootstrapConfig.lower(value)
 }
 
@@ -5308,7 +5340,7 @@ public func FfiConverterTypeBubbleMergeConfig_lift(_ buf: RustBuffer) throws -> 
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeBubbleMergeConfig_lower(_ value: BubbleMergeConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeBubbleMergeConfig_lower(_ value: BubbleMergeConfig) -> RustBuffer {
     return FfiConverterTypeBubbleMergeConfig.lower(value)
 }
 
@@ -5519,7 +5551,7 @@ public func FfiConverterTypeDeliveryConfig_lift(_ buf: RustBuffer) throws -> Del
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeDeliveryConfig_lower(_ value: DeliveryConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeDeliveryConfig_lower(_ value: DeliveryConfig) -> RustBuffer {
     return FfiConverterTypeDeliveryConfig.lower(value)
 }
 
@@ -5678,7 +5710,7 @@ public func FfiConverterTypeDhtConfig_lift(_ buf: RustBuffer) throws -> DhtConfi
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeDhtConfig_lower(_ value: DhtConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeDhtConfig_lower(_ value: DhtConfig) -> RustBuffer {
     return FfiConverterTypeDhtConfig.lower(value)
 }
 
@@ -5787,7 +5819,7 @@ public func FfiConverterTypeDhtHealth_lift(_ buf: RustBuffer) throws -> DhtHealt
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeDhtHealth_lower(_ value: DhtHealth) -> RustBuffer {
+@Sendable public func FfiConverterTypeDhtHealth_lower(_ value: DhtHealth) -> RustBuffer {
     return FfiConverterTypeDhtHealth.lower(value)
 }
 
@@ -5886,7 +5918,7 @@ public func FfiConverterTypeFirstNeighbors_lift(_ buf: RustBuffer) throws -> Fir
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeFirstNeighbors_lower(_ value: FirstNeighbors) -> RustBuffer {
+@Sendable public func FfiConverterTypeFirstNeighbors_lower(_ value: FirstNeighbors) -> RustBuffer {
     return FfiConverterTypeFirstNeighbors.lower(value)
 }
 
@@ -6013,7 +6045,7 @@ public func FfiConverterTypeLogConfig_lift(_ buf: RustBuffer) throws -> LogConfi
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeLogConfig_lower(_ value: LogConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeLogConfig_lower(_ value: LogConfig) -> RustBuffer {
     return FfiConverterTypeLogConfig.lower(value)
 }
 
@@ -6126,7 +6158,7 @@ public func FfiConverterTypeMember_lift(_ buf: RustBuffer) throws -> Member {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMember_lower(_ value: Member) -> RustBuffer {
+@Sendable public func FfiConverterTypeMember_lower(_ value: Member) -> RustBuffer {
     return FfiConverterTypeMember.lower(value)
 }
 
@@ -6331,7 +6363,7 @@ public func FfiConverterTypeMessage_lift(_ buf: RustBuffer) throws -> Message {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMessage_lower(_ value: Message) -> RustBuffer {
+@Sendable public func FfiConverterTypeMessage_lower(_ value: Message) -> RustBuffer {
     return FfiConverterTypeMessage.lower(value)
 }
 
@@ -6434,7 +6466,7 @@ public func FfiConverterTypeMessageId_lift(_ buf: RustBuffer) throws -> MessageI
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMessageId_lower(_ value: MessageId) -> RustBuffer {
+@Sendable public func FfiConverterTypeMessageId_lower(_ value: MessageId) -> RustBuffer {
     return FfiConverterTypeMessageId.lower(value)
 }
 
@@ -6535,7 +6567,7 @@ public func FfiConverterTypeMessageOverlapMergeConfig_lift(_ buf: RustBuffer) th
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMessageOverlapMergeConfig_lower(_ value: MessageOverlapMergeConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeMessageOverlapMergeConfig_lower(_ value: MessageOverlapMergeConfig) -> RustBuffer {
     return FfiConverterTypeMessageOverlapMergeConfig.lower(value)
 }
 
@@ -6625,7 +6657,7 @@ public func FfiConverterTypeNodeAddress_lift(_ buf: RustBuffer) throws -> NodeAd
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeNodeAddress_lower(_ value: NodeAddress) -> RustBuffer {
+@Sendable public func FfiConverterTypeNodeAddress_lower(_ value: NodeAddress) -> RustBuffer {
     return FfiConverterTypeNodeAddress.lower(value)
 }
 
@@ -6898,7 +6930,7 @@ public func FfiConverterTypeNodeConfig_lift(_ buf: RustBuffer) throws -> NodeCon
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeNodeConfig_lower(_ value: NodeConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeNodeConfig_lower(_ value: NodeConfig) -> RustBuffer {
     return FfiConverterTypeNodeConfig.lower(value)
 }
 
@@ -6970,7 +7002,7 @@ public func FfiConverterTypeNodeId_lift(_ buf: RustBuffer) throws -> NodeId {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeNodeId_lower(_ value: NodeId) -> RustBuffer {
+@Sendable public func FfiConverterTypeNodeId_lower(_ value: NodeId) -> RustBuffer {
     return FfiConverterTypeNodeId.lower(value)
 }
 
@@ -7059,7 +7091,7 @@ public func FfiConverterTypeNodeStats_lift(_ buf: RustBuffer) throws -> NodeStat
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeNodeStats_lower(_ value: NodeStats) -> RustBuffer {
+@Sendable public func FfiConverterTypeNodeStats_lower(_ value: NodeStats) -> RustBuffer {
     return FfiConverterTypeNodeStats.lower(value)
 }
 
@@ -7158,7 +7190,7 @@ public func FfiConverterTypeOpenInvitation_lift(_ buf: RustBuffer) throws -> Ope
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeOpenInvitation_lower(_ value: OpenInvitation) -> RustBuffer {
+@Sendable public func FfiConverterTypeOpenInvitation_lower(_ value: OpenInvitation) -> RustBuffer {
     return FfiConverterTypeOpenInvitation.lower(value)
 }
 
@@ -7227,7 +7259,7 @@ public func FfiConverterTypePeerPath_lift(_ buf: RustBuffer) throws -> PeerPath 
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypePeerPath_lower(_ value: PeerPath) -> RustBuffer {
+@Sendable public func FfiConverterTypePeerPath_lower(_ value: PeerPath) -> RustBuffer {
     return FfiConverterTypePeerPath.lower(value)
 }
 
@@ -7320,7 +7352,7 @@ public func FfiConverterTypePublisherConfig_lift(_ buf: RustBuffer) throws -> Pu
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypePublisherConfig_lower(_ value: PublisherConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypePublisherConfig_lower(_ value: PublisherConfig) -> RustBuffer {
     return FfiConverterTypePublisherConfig.lower(value)
 }
 
@@ -7439,7 +7471,7 @@ public func FfiConverterTypeRawJoinOptions_lift(_ buf: RustBuffer) throws -> Raw
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawJoinOptions_lower(_ value: RawJoinOptions) -> RustBuffer {
+@Sendable public func FfiConverterTypeRawJoinOptions_lower(_ value: RawJoinOptions) -> RustBuffer {
     return FfiConverterTypeRawJoinOptions.lower(value)
 }
 
@@ -7508,7 +7540,7 @@ public func FfiConverterTypeRawResponse_lift(_ buf: RustBuffer) throws -> RawRes
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawResponse_lower(_ value: RawResponse) -> RustBuffer {
+@Sendable public func FfiConverterTypeRawResponse_lower(_ value: RawResponse) -> RustBuffer {
     return FfiConverterTypeRawResponse.lower(value)
 }
 
@@ -7587,7 +7619,7 @@ public func FfiConverterTypeRemoval_lift(_ buf: RustBuffer) throws -> Removal {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRemoval_lower(_ value: Removal) -> RustBuffer {
+@Sendable public func FfiConverterTypeRemoval_lower(_ value: Removal) -> RustBuffer {
     return FfiConverterTypeRemoval.lower(value)
 }
 
@@ -7700,7 +7732,7 @@ public func FfiConverterTypeSavedFile_lift(_ buf: RustBuffer) throws -> SavedFil
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeSavedFile_lower(_ value: SavedFile) -> RustBuffer {
+@Sendable public func FfiConverterTypeSavedFile_lower(_ value: SavedFile) -> RustBuffer {
     return FfiConverterTypeSavedFile.lower(value)
 }
 
@@ -7771,7 +7803,7 @@ public func FfiConverterTypeSyncReport_lift(_ buf: RustBuffer) throws -> SyncRep
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeSyncReport_lower(_ value: SyncReport) -> RustBuffer {
+@Sendable public func FfiConverterTypeSyncReport_lower(_ value: SyncReport) -> RustBuffer {
     return FfiConverterTypeSyncReport.lower(value)
 }
 
@@ -7850,7 +7882,7 @@ public func FfiConverterTypeTimeoutConfig_lift(_ buf: RustBuffer) throws -> Time
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeTimeoutConfig_lower(_ value: TimeoutConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeTimeoutConfig_lower(_ value: TimeoutConfig) -> RustBuffer {
     return FfiConverterTypeTimeoutConfig.lower(value)
 }
 
@@ -8047,7 +8079,7 @@ public func FfiConverterTypeTopicConfig_lift(_ buf: RustBuffer) throws -> TopicC
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeTopicConfig_lower(_ value: TopicConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeTopicConfig_lower(_ value: TopicConfig) -> RustBuffer {
     return FfiConverterTypeTopicConfig.lower(value)
 }
 
@@ -8118,7 +8150,7 @@ public func FfiConverterTypeTopicId_lift(_ buf: RustBuffer) throws -> TopicId {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeTopicId_lower(_ value: TopicId) -> RustBuffer {
+@Sendable public func FfiConverterTypeTopicId_lower(_ value: TopicId) -> RustBuffer {
     return FfiConverterTypeTopicId.lower(value)
 }
 
@@ -8197,7 +8229,7 @@ public func FfiConverterTypeTopicSlot_lift(_ buf: RustBuffer) throws -> TopicSlo
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeTopicSlot_lower(_ value: TopicSlot) -> RustBuffer {
+@Sendable public func FfiConverterTypeTopicSlot_lower(_ value: TopicSlot) -> RustBuffer {
     return FfiConverterTypeTopicSlot.lower(value)
 }
 
@@ -8775,7 +8807,7 @@ public func FfiConverterTypeTopicStats_lift(_ buf: RustBuffer) throws -> TopicSt
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer {
+@Sendable public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer {
     return FfiConverterTypeTopicStats.lower(value)
 }
 
@@ -8898,7 +8930,7 @@ public func FfiConverterTypeUpload_lift(_ buf: RustBuffer) throws -> Upload {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeUpload_lower(_ value: Upload) -> RustBuffer {
+@Sendable public func FfiConverterTypeUpload_lower(_ value: Upload) -> RustBuffer {
     return FfiConverterTypeUpload.lower(value)
 }
 
@@ -9023,7 +9055,7 @@ public func FfiConverterTypeValue_lift(_ buf: RustBuffer) throws -> Value {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeValue_lower(_ value: Value) -> RustBuffer {
+@Sendable public func FfiConverterTypeValue_lower(_ value: Value) -> RustBuffer {
     return FfiConverterTypeValue.lower(value)
 }
 
@@ -9102,7 +9134,7 @@ public func FfiConverterTypeValuesConfig_lift(_ buf: RustBuffer) throws -> Value
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeValuesConfig_lower(_ value: ValuesConfig) -> RustBuffer {
+@Sendable public func FfiConverterTypeValuesConfig_lower(_ value: ValuesConfig) -> RustBuffer {
     return FfiConverterTypeValuesConfig.lower(value)
 }
 
@@ -9186,7 +9218,7 @@ public func FfiConverterTypeAccessRole_lift(_ buf: RustBuffer) throws -> AccessR
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeAccessRole_lower(_ value: AccessRole) -> RustBuffer {
+@Sendable public func FfiConverterTypeAccessRole_lower(_ value: AccessRole) -> RustBuffer {
     return FfiConverterTypeAccessRole.lower(value)
 }
 
@@ -9282,7 +9314,7 @@ public func FfiConverterTypeAddressHints_lift(_ buf: RustBuffer) throws -> Addre
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeAddressHints_lower(_ value: AddressHints) -> RustBuffer {
+@Sendable public func FfiConverterTypeAddressHints_lower(_ value: AddressHints) -> RustBuffer {
     return FfiConverterTypeAddressHints.lower(value)
 }
 
@@ -9369,7 +9401,7 @@ public func FfiConverterTypeAddressLookups_lift(_ buf: RustBuffer) throws -> Add
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeAddressLookups_lower(_ value: AddressLookups) -> RustBuffer {
+@Sendable public func FfiConverterTypeAddressLookups_lower(_ value: AddressLookups) -> RustBuffer {
     return FfiConverterTypeAddressLookups.lower(value)
 }
 
@@ -9524,7 +9556,7 @@ public func FfiConverterTypeErrorKind_lift(_ buf: RustBuffer) throws -> ErrorKin
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeErrorKind_lower(_ value: ErrorKind) -> RustBuffer {
+@Sendable public func FfiConverterTypeErrorKind_lower(_ value: ErrorKind) -> RustBuffer {
     return FfiConverterTypeErrorKind.lower(value)
 }
 
@@ -9711,7 +9743,7 @@ public func FfiConverterTypeEvent_lift(_ buf: RustBuffer) throws -> Event {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeEvent_lower(_ value: Event) -> RustBuffer {
+@Sendable public func FfiConverterTypeEvent_lower(_ value: Event) -> RustBuffer {
     return FfiConverterTypeEvent.lower(value)
 }
 
@@ -9786,7 +9818,7 @@ public func FfiConverterTypeKeptHistory_lift(_ buf: RustBuffer) throws -> KeptHi
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeKeptHistory_lower(_ value: KeptHistory) -> RustBuffer {
+@Sendable public func FfiConverterTypeKeptHistory_lower(_ value: KeptHistory) -> RustBuffer {
     return FfiConverterTypeKeptHistory.lower(value)
 }
 
@@ -9867,7 +9899,7 @@ public func FfiConverterTypeListenerError_lift(_ buf: RustBuffer) throws -> List
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeListenerError_lower(_ value: ListenerError) -> RustBuffer {
+@Sendable public func FfiConverterTypeListenerError_lower(_ value: ListenerError) -> RustBuffer {
     return FfiConverterTypeListenerError.lower(value)
 }
 
@@ -9981,7 +10013,7 @@ public func FfiConverterTypeLogLevel_lift(_ buf: RustBuffer) throws -> LogLevel 
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeLogLevel_lower(_ value: LogLevel) -> RustBuffer {
+@Sendable public func FfiConverterTypeLogLevel_lower(_ value: LogLevel) -> RustBuffer {
     return FfiConverterTypeLogLevel.lower(value)
 }
 
@@ -10084,7 +10116,7 @@ public func FfiConverterTypeMemberChange_lift(_ buf: RustBuffer) throws -> Membe
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMemberChange_lower(_ value: MemberChange) -> RustBuffer {
+@Sendable public func FfiConverterTypeMemberChange_lower(_ value: MemberChange) -> RustBuffer {
     return FfiConverterTypeMemberChange.lower(value)
 }
 
@@ -10159,7 +10191,7 @@ public func FfiConverterTypeMessageScope_lift(_ buf: RustBuffer) throws -> Messa
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMessageScope_lower(_ value: MessageScope) -> RustBuffer {
+@Sendable public func FfiConverterTypeMessageScope_lower(_ value: MessageScope) -> RustBuffer {
     return FfiConverterTypeMessageScope.lower(value)
 }
 
@@ -10235,7 +10267,7 @@ public func FfiConverterTypeProtocolVersion_lift(_ buf: RustBuffer) throws -> Pr
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeProtocolVersion_lower(_ value: ProtocolVersion) -> RustBuffer {
+@Sendable public func FfiConverterTypeProtocolVersion_lower(_ value: ProtocolVersion) -> RustBuffer {
     return FfiConverterTypeProtocolVersion.lower(value)
 }
 
@@ -10366,7 +10398,7 @@ public func FfiConverterTypeRawError_lift(_ buf: RustBuffer) throws -> RawError 
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawError_lower(_ value: RawError) -> RustBuffer {
+@Sendable public func FfiConverterTypeRawError_lower(_ value: RawError) -> RustBuffer {
     return FfiConverterTypeRawError.lower(value)
 }
 
@@ -10467,7 +10499,7 @@ public func FfiConverterTypeRelays_lift(_ buf: RustBuffer) throws -> Relays {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRelays_lower(_ value: Relays) -> RustBuffer {
+@Sendable public func FfiConverterTypeRelays_lower(_ value: Relays) -> RustBuffer {
     return FfiConverterTypeRelays.lower(value)
 }
 
@@ -10573,7 +10605,7 @@ public func FfiConverterTypeRequestFailure_lift(_ buf: RustBuffer) throws -> Req
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRequestFailure_lower(_ value: RequestFailure) -> RustBuffer {
+@Sendable public func FfiConverterTypeRequestFailure_lower(_ value: RequestFailure) -> RustBuffer {
     return FfiConverterTypeRequestFailure.lower(value)
 }
 
@@ -10655,7 +10687,7 @@ public func FfiConverterTypeRotationError_lift(_ buf: RustBuffer) throws -> Rota
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRotationError_lower(_ value: RotationError) -> RustBuffer {
+@Sendable public func FfiConverterTypeRotationError_lower(_ value: RotationError) -> RustBuffer {
     return FfiConverterTypeRotationError.lower(value)
 }
 
@@ -10729,7 +10761,7 @@ public func FfiConverterTypeSlowMembers_lift(_ buf: RustBuffer) throws -> SlowMe
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeSlowMembers_lower(_ value: SlowMembers) -> RustBuffer {
+@Sendable public func FfiConverterTypeSlowMembers_lower(_ value: SlowMembers) -> RustBuffer {
     return FfiConverterTypeSlowMembers.lower(value)
 }
 
@@ -10814,7 +10846,7 @@ public func FfiConverterTypeTopicState_lift(_ buf: RustBuffer) throws -> TopicSt
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeTopicState_lower(_ value: TopicState) -> RustBuffer {
+@Sendable public func FfiConverterTypeTopicState_lower(_ value: TopicState) -> RustBuffer {
     return FfiConverterTypeTopicState.lower(value)
 }
 
@@ -12024,7 +12056,7 @@ public func FfiConverterTypeMillis_lift(_ value: UInt64) throws -> Millis {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeMillis_lower(_ value: Millis) -> UInt64 {
+@Sendable public func FfiConverterTypeMillis_lower(_ value: Millis) -> UInt64 {
     return FfiConverterTypeMillis.lower(value)
 }
 
@@ -12071,7 +12103,7 @@ public func FfiConverterTypeRawSecretKey_lift(_ value: RustBuffer) throws -> Raw
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawSecretKey_lower(_ value: RawSecretKey) -> RustBuffer {
+@Sendable public func FfiConverterTypeRawSecretKey_lower(_ value: RawSecretKey) -> RustBuffer {
     return FfiConverterTypeRawSecretKey.lower(value)
 }
 
@@ -12118,7 +12150,7 @@ public func FfiConverterTypeRawTicket_lift(_ value: RustBuffer) throws -> RawTic
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
-public func FfiConverterTypeRawTicket_lower(_ value: RawTicket) -> RustBuffer {
+@Sendable public func FfiConverterTypeRawTicket_lower(_ value: RawTicket) -> RustBuffer {
     return FfiConverterTypeRawTicket.lower(value)
 }
 
@@ -12490,403 +12522,403 @@ private enum InitializationResult {
 // the code inside is only computed once.
 private let initializationResult: InitializationResult = {
     // Get the bindings contract version from our ComponentInterface
-    let bindings_contract_version = 30
+    let bindings_contract_version = 33
     // Get the scaffolding contract version by calling the into the dylib
     let scaffolding_contract_version = ffi_dtt_uniffi_contract_version()
     if bindings_contract_version != scaffolding_contract_version {
         return InitializationResult.contractVersionMismatch
     }
-    if (uniffi_dtt_checksum_func_managed_ticket() != 20862) {
+    if (uniffi_dtt_checksum_func_managed_ticket() != 49126) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_raw_end_all_close_waits() != 48171) {
+    if (uniffi_dtt_checksum_func_raw_end_all_close_waits() != 60311) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_raw_alive_tasks() != 42095) {
+    if (uniffi_dtt_checksum_func_raw_alive_tasks() != 58005) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_raw_fail_on_purpose() != 35069) {
+    if (uniffi_dtt_checksum_func_raw_fail_on_purpose() != 20520) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_error_kind_name() != 16584) {
+    if (uniffi_dtt_checksum_func_error_kind_name() != 18193) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_library_version() != 61265) {
+    if (uniffi_dtt_checksum_func_library_version() != 2191) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_node_id_bytes() != 26512) {
+    if (uniffi_dtt_checksum_func_node_id_bytes() != 53439) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_node_id_of_bytes() != 29170) {
+    if (uniffi_dtt_checksum_func_node_id_of_bytes() != 19260) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_topic_id_bytes() != 3450) {
+    if (uniffi_dtt_checksum_func_topic_id_bytes() != 63728) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_topic_id_of_bytes() != 46820) {
+    if (uniffi_dtt_checksum_func_topic_id_of_bytes() != 55271) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_topic_id_of_name() != 11663) {
+    if (uniffi_dtt_checksum_func_topic_id_of_name() != 31055) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_topic_slot() != 50064) {
+    if (uniffi_dtt_checksum_func_topic_slot() != 23263) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_unix_minute() != 63316) {
+    if (uniffi_dtt_checksum_func_unix_minute() != 3700) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_generate_secret_key() != 33434) {
+    if (uniffi_dtt_checksum_func_generate_secret_key() != 30282) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_node_id_of_secret_key() != 62346) {
+    if (uniffi_dtt_checksum_func_node_id_of_secret_key() != 14435) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_secret_key_of_bytes() != 57217) {
+    if (uniffi_dtt_checksum_func_secret_key_of_bytes() != 56180) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_set_log_listener() != 9139) {
+    if (uniffi_dtt_checksum_func_set_log_listener() != 21750) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_raw_node_config_with_options() != 53574) {
+    if (uniffi_dtt_checksum_func_raw_node_config_with_options() != 51558) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_default_rotation() != 2228) {
+    if (uniffi_dtt_checksum_func_default_rotation() != 31166) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_testnet_node_config() != 33330) {
+    if (uniffi_dtt_checksum_func_testnet_node_config() != 5570) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_create_ticket() != 11912) {
+    if (uniffi_dtt_checksum_func_create_ticket() != 16940) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_ticket_is_invitation() != 56875) {
+    if (uniffi_dtt_checksum_func_ticket_is_invitation() != 29728) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_ticket_name() != 35248) {
+    if (uniffi_dtt_checksum_func_ticket_name() != 30964) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_ticket_of_public_topic() != 47723) {
+    if (uniffi_dtt_checksum_func_ticket_of_public_topic() != 64926) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_ticket_of_secret() != 12582) {
+    if (uniffi_dtt_checksum_func_ticket_of_secret() != 38929) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_ticket_of_text() != 4600) {
+    if (uniffi_dtt_checksum_func_ticket_of_text() != 798) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_func_ticket_owner() != 54482) {
+    if (uniffi_dtt_checksum_func_ticket_owner() != 33675) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawcancel_cancel() != 38946) {
+    if (uniffi_dtt_checksum_method_rawcancel_cancel() != 35964) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawevents_end() != 40631) {
+    if (uniffi_dtt_checksum_method_rawevents_end() != 26714) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawevents_ready() != 57541) {
+    if (uniffi_dtt_checksum_method_rawevents_ready() != 58892) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawevents_rewind() != 55046) {
+    if (uniffi_dtt_checksum_method_rawevents_rewind() != 6821) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawevents_take() != 2593) {
+    if (uniffi_dtt_checksum_method_rawevents_take() != 12153) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_eventlistener_on_event() != 36429) {
+    if (uniffi_dtt_checksum_method_eventlistener_on_event() != 57594) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_eventlistener_on_end() != 46607) {
+    if (uniffi_dtt_checksum_method_eventlistener_on_end() != 49303) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawlistening_stop() != 64151) {
+    if (uniffi_dtt_checksum_method_rawlistening_stop() != 48028) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_loglistener_on_line() != 9821) {
+    if (uniffi_dtt_checksum_method_loglistener_on_line() != 33175) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawmemberchanges_next() != 10826) {
+    if (uniffi_dtt_checksum_method_rawmemberchanges_next() != 45293) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_address() != 54086) {
+    if (uniffi_dtt_checksum_method_rawnode_address() != 12289) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_app_reference() != 2906) {
+    if (uniffi_dtt_checksum_method_rawnode_app_reference() != 35487) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_begin_close() != 65443) {
+    if (uniffi_dtt_checksum_method_rawnode_begin_close() != 53155) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_close() != 13959) {
+    if (uniffi_dtt_checksum_method_rawnode_close() != 16357) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_end_close_wait() != 50108) {
+    if (uniffi_dtt_checksum_method_rawnode_end_close_wait() != 26296) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_id() != 53695) {
+    if (uniffi_dtt_checksum_method_rawnode_id() != 51974) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_is_closed() != 21278) {
+    if (uniffi_dtt_checksum_method_rawnode_is_closed() != 15995) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_is_paused() != 54894) {
+    if (uniffi_dtt_checksum_method_rawnode_is_paused() != 63003) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_is_suspended() != 61657) {
+    if (uniffi_dtt_checksum_method_rawnode_is_suspended() != 35387) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_join() != 16188) {
+    if (uniffi_dtt_checksum_method_rawnode_join() != 16439) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_join_id() != 59597) {
+    if (uniffi_dtt_checksum_method_rawnode_join_id() != 12397) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_join_ticket() != 41071) {
+    if (uniffi_dtt_checksum_method_rawnode_join_ticket() != 45227) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_network_changed() != 6646) {
+    if (uniffi_dtt_checksum_method_rawnode_network_changed() != 40800) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_path() != 24052) {
+    if (uniffi_dtt_checksum_method_rawnode_path() != 23613) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_pause() != 46478) {
+    if (uniffi_dtt_checksum_method_rawnode_pause() != 46295) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_resume() != 14270) {
+    if (uniffi_dtt_checksum_method_rawnode_resume() != 23874) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_stats() != 7202) {
+    if (uniffi_dtt_checksum_method_rawnode_stats() != 61637) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_suspend() != 35771) {
+    if (uniffi_dtt_checksum_method_rawnode_suspend() != 2292) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_sync() != 34708) {
+    if (uniffi_dtt_checksum_method_rawnode_sync() != 50876) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_sync_report() != 38732) {
+    if (uniffi_dtt_checksum_method_rawnode_sync_report() != 43697) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_sync_unattended() != 52119) {
+    if (uniffi_dtt_checksum_method_rawnode_sync_unattended() != 12401) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_answer() != 2365) {
+    if (uniffi_dtt_checksum_method_rawrequest_answer() != 21211) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_author() != 62267) {
+    if (uniffi_dtt_checksum_method_rawrequest_author() != 46792) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_content() != 20589) {
+    if (uniffi_dtt_checksum_method_rawrequest_content() != 28616) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_fail() != 40078) {
+    if (uniffi_dtt_checksum_method_rawrequest_fail() != 19844) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_is_open() != 13544) {
+    if (uniffi_dtt_checksum_method_rawrequest_is_open() != 51273) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_refuse() != 7688) {
+    if (uniffi_dtt_checksum_method_rawrequest_refuse() != 40901) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequest_refuse_as_busy() != 51302) {
+    if (uniffi_dtt_checksum_method_rawrequest_refuse_as_busy() != 64384) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequests_next() != 48048) {
+    if (uniffi_dtt_checksum_method_rawrequests_next() != 32188) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequests_stop() != 30420) {
+    if (uniffi_dtt_checksum_method_rawrequests_stop() != 27185) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_secretrotation_derive() != 51691) {
+    if (uniffi_dtt_checksum_method_secretrotation_derive() != 36714) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawschedule_change() != 51618) {
+    if (uniffi_dtt_checksum_method_rawschedule_change() != 3494) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawschedule_derive() != 26608) {
+    if (uniffi_dtt_checksum_method_rawschedule_derive() != 8580) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtestnet_bootstrap() != 37503) {
+    if (uniffi_dtt_checksum_method_rawtestnet_bootstrap() != 38470) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtestnet_end() != 45539) {
+    if (uniffi_dtt_checksum_method_rawtestnet_end() != 58117) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_access() != 55781) {
+    if (uniffi_dtt_checksum_method_rawtopic_access() != 46019) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_access_after() != 25324) {
+    if (uniffi_dtt_checksum_method_rawtopic_access_after() != 56364) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 1136) {
+    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 14991) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() != 60375) {
+    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() != 35707) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_collect_history() != 55046) {
+    if (uniffi_dtt_checksum_method_rawtopic_collect_history() != 5889) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_grant() != 48863) {
+    if (uniffi_dtt_checksum_method_rawtopic_grant() != 45123) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_invitations() != 8131) {
+    if (uniffi_dtt_checksum_method_rawtopic_invitations() != 30554) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_invite() != 34923) {
+    if (uniffi_dtt_checksum_method_rawtopic_invite() != 34552) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_remove() != 21094) {
+    if (uniffi_dtt_checksum_method_rawtopic_remove() != 42253) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_remove_with() != 43460) {
+    if (uniffi_dtt_checksum_method_rawtopic_remove_with() != 56148) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_save_piece() != 48980) {
+    if (uniffi_dtt_checksum_method_rawtopic_save_piece() != 15349) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_send_descriptor() != 41698) {
+    if (uniffi_dtt_checksum_method_rawtopic_send_descriptor() != 20326) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_send_file() != 7995) {
+    if (uniffi_dtt_checksum_method_rawtopic_send_file() != 22593) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_unconfirmed() != 36572) {
+    if (uniffi_dtt_checksum_method_rawtopic_unconfirmed() != 65177) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_backup() != 63191) {
+    if (uniffi_dtt_checksum_method_rawtopic_backup() != 31653) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_begin_close() != 40351) {
+    if (uniffi_dtt_checksum_method_rawtopic_begin_close() != 12597) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_broadcast() != 16340) {
+    if (uniffi_dtt_checksum_method_rawtopic_broadcast() != 60555) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() != 40227) {
+    if (uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() != 38361) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_close() != 15535) {
+    if (uniffi_dtt_checksum_method_rawtopic_close() != 57807) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_commit() != 1698) {
+    if (uniffi_dtt_checksum_method_rawtopic_commit() != 34055) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_confirm() != 64857) {
+    if (uniffi_dtt_checksum_method_rawtopic_confirm() != 32488) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 1512) {
+    if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 3395) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_delete_log() != 30479) {
+    if (uniffi_dtt_checksum_method_rawtopic_delete_log() != 55865) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_dht_health() != 27664) {
+    if (uniffi_dtt_checksum_method_rawtopic_dht_health() != 63215) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_end_close_wait() != 29418) {
+    if (uniffi_dtt_checksum_method_rawtopic_end_close_wait() != 14282) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_flush() != 43758) {
+    if (uniffi_dtt_checksum_method_rawtopic_flush() != 53713) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_holders() != 27102) {
+    if (uniffi_dtt_checksum_method_rawtopic_holders() != 23086) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_id() != 3349) {
+    if (uniffi_dtt_checksum_method_rawtopic_id() != 23375) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_join_peers() != 38206) {
+    if (uniffi_dtt_checksum_method_rawtopic_join_peers() != 17653) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_joined() != 26972) {
+    if (uniffi_dtt_checksum_method_rawtopic_joined() != 20799) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_listen() != 27051) {
+    if (uniffi_dtt_checksum_method_rawtopic_listen() != 21365) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_max_message_size() != 27180) {
+    if (uniffi_dtt_checksum_method_rawtopic_max_message_size() != 6724) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_member_changes() != 18809) {
+    if (uniffi_dtt_checksum_method_rawtopic_member_changes() != 11318) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_members() != 12329) {
+    if (uniffi_dtt_checksum_method_rawtopic_members() != 56182) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_neighbors() != 64045) {
+    if (uniffi_dtt_checksum_method_rawtopic_neighbors() != 34521) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_post() != 54465) {
+    if (uniffi_dtt_checksum_method_rawtopic_post() != 9861) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_protocol() != 971) {
+    if (uniffi_dtt_checksum_method_rawtopic_protocol() != 15816) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_request() != 51073) {
+    if (uniffi_dtt_checksum_method_rawtopic_request() != 19863) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_request_any() != 29781) {
+    if (uniffi_dtt_checksum_method_rawtopic_request_any() != 32348) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_requests() != 52813) {
+    if (uniffi_dtt_checksum_method_rawtopic_requests() != 26019) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_set_nick() != 3087) {
+    if (uniffi_dtt_checksum_method_rawtopic_set_nick() != 52915) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_set_status() != 62005) {
+    if (uniffi_dtt_checksum_method_rawtopic_set_status() != 29393) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_state() != 49887) {
+    if (uniffi_dtt_checksum_method_rawtopic_state() != 6832) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_stats() != 57876) {
+    if (uniffi_dtt_checksum_method_rawtopic_stats() != 62875) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_stored_after() != 64291) {
+    if (uniffi_dtt_checksum_method_rawtopic_stored_after() != 64218) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_stored_before() != 32141) {
+    if (uniffi_dtt_checksum_method_rawtopic_stored_before() != 8533) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_subscribe() != 31288) {
+    if (uniffi_dtt_checksum_method_rawtopic_subscribe() != 33825) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_subscribe_after() != 30739) {
+    if (uniffi_dtt_checksum_method_rawtopic_subscribe_after() != 37118) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_ticket() != 54173) {
+    if (uniffi_dtt_checksum_method_rawtopic_ticket() != 27179) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_local_values() != 45134) {
+    if (uniffi_dtt_checksum_method_rawtopic_local_values() != 11550) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_value() != 60772) {
+    if (uniffi_dtt_checksum_method_rawtopic_value() != 16398) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_values() != 16860) {
+    if (uniffi_dtt_checksum_method_rawtopic_values() != 22599) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_watch() != 53583) {
+    if (uniffi_dtt_checksum_method_rawtopic_watch() != 35262) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_write_value() != 5895) {
+    if (uniffi_dtt_checksum_method_rawtopic_write_value() != 57336) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawwatch_next() != 45739) {
+    if (uniffi_dtt_checksum_method_rawwatch_next() != 52001) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_constructor_rawcancel_new() != 21588) {
+    if (uniffi_dtt_checksum_constructor_rawcancel_new() != 14619) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_constructor_rawnode_spawn() != 30804) {
+    if (uniffi_dtt_checksum_constructor_rawnode_spawn() != 52837) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_constructor_rawschedule_new() != 45756) {
+    if (uniffi_dtt_checksum_constructor_rawschedule_new() != 62496) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_constructor_rawtestnet_start() != 53227) {
+    if (uniffi_dtt_checksum_constructor_rawtestnet_start() != 11723) {
         return InitializationResult.apiChecksumMismatch
     }
 

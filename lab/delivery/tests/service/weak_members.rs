@@ -223,7 +223,7 @@ fn dead_keepers_that_were_neighbors_do_not_hold_up_the_values_of_a_weak_member()
         team.others[..4].iter().for_each(Member::kill);
 
         let begin = Instant::now();
-        team.phone.call(|topic| async move { topic.values("", seconds(60.0)).await }).await.unwrap();
+        team.phone.call(|topic| async move { topic.values("#", seconds(60.0)).await }).await.unwrap();
         println!("{:?}", begin.elapsed());
         assert!(begin.elapsed() < seconds(15.0));
     });

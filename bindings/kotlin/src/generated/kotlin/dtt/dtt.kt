@@ -111,7 +111,15 @@ internal open class ForeignBytes : Structure() {
     class ByValue : ForeignBytes(), Structure.ByValue
 }
 
-// Converter for `&[u8]` / `[ByRef] bytes` arguments.
+// Converter for `&[u8]` / `[ByRef] bytes` AND `&mut [u8]` / `[ByMutRef] bytes`
+// arguments.
+//
+// Both take the identical zero-copy path: a direct `ByteBuffer`'s native
+// address is handed to Rust as a borrow for the duration of the (synchronous)
+// call. For `&mut [u8]` arguments Rust may WRITE through this pointer, and the
+// writes land directly in the caller's `ByteBuffer` — there is no read-only
+// direct-buffer distinction at the JNA layer, so callers that pass a buffer
+// they expect to stay unmodified must not use a `&mut [u8]` function.
 //
 // Only `lower` is valid — zero-copy byte buffers only flow foreign -> Rust,
 // and only in argument position. `lift`, `read`, `write`, and
@@ -121,6 +129,7 @@ internal open class ForeignBytes : Structure() {
 //
 // The provided `ByteBuffer` MUST be direct — only direct buffers have a
 // stable native address that JNA can expose via `getDirectBufferPointer`.
+// Rust borrows [position, limit); position and limit are not changed.
 // The returned `ForeignBytes.ByValue` is only valid for the duration of
 // the FFI call; the Rust side treats it as a borrow.
 internal object FfiConverterByRefBytes : FfiConverter<java.nio.ByteBuffer, ForeignBytes.ByValue> {
@@ -131,7 +140,8 @@ internal object FfiConverterByRefBytes : FfiConverter<java.nio.ByteBuffer, Forei
         fb.len = remaining
         // Zero-length direct buffers: skip getDirectBufferPointer (platform-variable behavior)
         // and pass null. The Rust side treats (null, 0) as &[].
-        fb.data = if (remaining == 0) null else com.sun.jna.Native.getDirectBufferPointer(value)
+        // getDirectBufferPointer ignores position(), so offset the pointer by it.
+        fb.data = if (remaining == 0) null else com.sun.jna.Native.getDirectBufferPointer(value)?.share(value.position().toLong())
         return fb
     }
 
@@ -273,23 +283,71 @@ interface UniffiRustCallStatusErrorHandler<E> {
     fun lift(error_buf: RustBuffer.ByValue): E;
 }
 
+/**
+ * Reusable native memory for the `RustCallStatus` out-parameter of Kotlin -> Rust calls.
+ *
+ * Every FFI function that can fail takes a pointer to a `RustCallStatus`, which Rust writes to
+ * only when the call fails. Passing a `UniffiRustCallStatus` JNA `Structure` for it means
+ * allocating the Structure (and its nested `RustBuffer` and native `Memory`) on every call, and
+ * JNA copying it to and from native memory by reflection before and after the call. That costs
+ * far more than the call itself. Instead, FFI functions take the status as a plain `Pointer` to
+ * this buffer, and a `Structure` is only built when Rust reports an error.
+ *
+ * Rust expects the caller to have set the status to success before the call, and leaves it alone
+ * when the call succeeds. One buffer per thread is enough, even when a call re-enters Rust from a
+ * callback interface on the same thread, as long as whoever reads a failure also resets the
+ * buffer (`takeFailure`). The buffer is then all zeros at every moment except between Rust
+ * writing a failure and the caller reading it, so an inner call's failure can't become the
+ * result of the call it's nested in, and a successful call reads the zeros Rust left untouched.
+ *
+ * Thread safety: each thread has its own buffer (a `ThreadLocal`), and Rust only writes to the
+ * status during the call, on the calling thread, so a buffer is never shared between threads.
+ *
+ * @suppress
+ */
+internal object UniffiRustCallStatusBuffer {
+    private val size: Int = UniffiRustCallStatus().size()
+
+    // Not `ThreadLocal.withInitial`, which needs Android API level 26.
+    private val buffer = object : ThreadLocal<com.sun.jna.Memory>() {
+        override fun initialValue() = com.sun.jna.Memory(size.toLong()).also { it.clear() }
+    }
+
+    // get() is nullable on some platforms (Android) and not on others (JDK).
+    // `!!` ensures it works in both environments.
+    // `get()` never returns a null value since we implement `initialValue()`.
+    fun get(): Pointer = buffer.get()!!
+
+    /** Copy a failed call's status out for the error handlers and reset the buffer to success. */
+    fun takeFailure(buffer: Pointer): UniffiRustCallStatus {
+        val status = UniffiRustCallStatus()
+        status.pointer.write(0, buffer.getByteArray(0, size), 0, size)
+        status.read()
+        buffer.setByte(0, UNIFFI_CALL_SUCCESS)
+        return status
+    }
+}
+
 // Helpers for calling Rust
 // In practice we usually need to be synchronized to call this safely, so it doesn't
 // synchronize itself
 
 // Call a rust function that returns a Result<>.  Pass in the Error class companion that corresponds to the Err
-private inline fun <U, E: kotlin.Exception> uniffiRustCallWithError(errorHandler: UniffiRustCallStatusErrorHandler<E>, callback: (UniffiRustCallStatus) -> U): U {
-    var status = UniffiRustCallStatus()
+//
+// `callback` receives a pointer to the `RustCallStatus` to pass to the FFI function.
+private inline fun <U, E: kotlin.Exception> uniffiRustCallWithError(errorHandler: UniffiRustCallStatusErrorHandler<E>, callback: (Pointer) -> U): U {
+    val status = UniffiRustCallStatusBuffer.get()
     val return_value = callback(status)
-    uniffiCheckCallStatus(errorHandler, status)
+    // `code` is the first field, a single byte.
+    if (status.getByte(0) != UNIFFI_CALL_SUCCESS) {
+        uniffiHandleCallError(errorHandler, UniffiRustCallStatusBuffer.takeFailure(status))
+    }
     return return_value
 }
 
-// Check UniffiRustCallStatus and throw an error if the call wasn't successful
-private fun<E: kotlin.Exception> uniffiCheckCallStatus(errorHandler: UniffiRustCallStatusErrorHandler<E>, status: UniffiRustCallStatus) {
-    if (status.isSuccess()) {
-        return
-    } else if (status.isError()) {
+// Throw the exception for a failed call's UniffiRustCallStatus
+private fun<E: kotlin.Exception> uniffiHandleCallError(errorHandler: UniffiRustCallStatusErrorHandler<E>, status: UniffiRustCallStatus): Nothing {
+    if (status.isError()) {
         throw errorHandler.lift(status.error_buf)
     } else if (status.isPanic()) {
         // when the rust code sees a panic, it tries to construct a rustbuffer
@@ -301,7 +359,7 @@ private fun<E: kotlin.Exception> uniffiCheckCallStatus(errorHandler: UniffiRustC
             throw InternalException("Rust panic")
         }
     } else {
-        throw InternalException("Unknown rust call status: $status.code")
+        throw InternalException("Unknown rust call status: ${status.code}")
     }
 }
 
@@ -318,7 +376,7 @@ object UniffiNullRustCallStatusErrorHandler: UniffiRustCallStatusErrorHandler<In
 }
 
 // Call a rust function that returns a plain value
-private inline fun <U> uniffiRustCall(callback: (UniffiRustCallStatus) -> U): U {
+private inline fun <U> uniffiRustCall(callback: (Pointer) -> U): U {
     return uniffiRustCallWithError(UniffiNullRustCallStatusErrorHandler, callback)
 }
 
@@ -329,7 +387,7 @@ internal inline fun<T> uniffiTraitInterfaceCall(
 ) {
     try {
         writeReturn(makeCall())
-    } catch(e: kotlin.Exception) {
+    } catch(e: kotlin.Throwable) {
         val err = try { e.stackTraceToString() } catch(_: Throwable) { "" }
         callStatus.code = UNIFFI_CALL_UNEXPECTED_ERROR
         callStatus.error_buf = FfiConverterString.lower(err)
@@ -344,7 +402,7 @@ internal inline fun<T, reified E: Throwable> uniffiTraitInterfaceCallWithError(
 ) {
     try {
         writeReturn(makeCall())
-    } catch(e: kotlin.Exception) {
+    } catch(e: kotlin.Throwable) {
         if (e is E) {
             callStatus.code = UNIFFI_CALL_ERROR
             callStatus.error_buf = lowerError(e)
@@ -1036,6 +1094,7 @@ internal object UniffiLib {
 
     init {
         Native.register(UniffiLib::class.java, findLibraryName(componentName = "dtt"))
+        uniffiEnsureInitialized()
         uniffiCallbackInterfaceEventListener.register(this)
         uniffiCallbackInterfaceLogListener.register(this)
         uniffiCallbackInterfaceSecretRotation.register(this)
@@ -1043,79 +1102,79 @@ internal object UniffiLib {
     }
 
     internal fun ensureInitialized() = Unit
-    external fun uniffi_dtt_fn_clone_rawcancel(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawcancel(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawcancel(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawcancel(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_constructor_rawcancel_new(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_constructor_rawcancel_new(uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawcancel_cancel(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawcancel_cancel(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_rawevents(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawevents(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawevents(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawevents(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawevents_end(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawevents_end(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawevents_ready(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawevents_rewind(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawevents_rewind(`ptr`: Long,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_rawevents_take(`ptr`: Long,`max`: Int,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawevents_take(`ptr`: Long,`max`: Int,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_clone_eventlistener(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_eventlistener(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_eventlistener(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_eventlistener(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_init_callback_vtable_eventlistener(`vtable`: UniffiVTableCallbackInterfaceEventListener,
     ): Unit
-    external fun uniffi_dtt_fn_method_eventlistener_on_event(`ptr`: Long,`event`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_eventlistener_on_event(`ptr`: Long,`event`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_eventlistener_on_end(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_eventlistener_on_end(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_rawlistening(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawlistening(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawlistening(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawlistening(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawlistening_stop(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawlistening_stop(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_loglistener(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_loglistener(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_loglistener(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_loglistener(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_init_callback_vtable_loglistener(`vtable`: UniffiVTableCallbackInterfaceLogListener,
     ): Unit
-    external fun uniffi_dtt_fn_method_loglistener_on_line(`ptr`: Long,`level`: RustBuffer.ByValue,`target`: RustBuffer.ByValue,`text`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_loglistener_on_line(`ptr`: Long,`level`: RustBuffer.ByValue,`target`: RustBuffer.ByValue,`text`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_rawmemberchanges(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawmemberchanges(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawmemberchanges(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawmemberchanges(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawmemberchanges_next(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_clone_rawnode(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawnode(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawnode(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawnode(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_constructor_rawnode_spawn(`config`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawnode_address(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_address(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawnode_app_reference(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_app_reference(`ptr`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawnode_begin_close(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_begin_close(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawnode_close(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawnode_end_close_wait(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_end_close_wait(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawnode_id(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_id(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawnode_is_closed(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_is_closed(`ptr`: Long,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_rawnode_is_paused(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_is_paused(`ptr`: Long,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_rawnode_is_suspended(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_is_suspended(`ptr`: Long,uniffi_out_err: Pointer,
     ): Byte
     external fun uniffi_dtt_fn_method_rawnode_join(`ptr`: Long,`name`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,`options`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1125,7 +1184,7 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_network_changed(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawnode_path(`ptr`: Long,`peer`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawnode_path(`ptr`: Long,`peer`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawnode_pause(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1141,69 +1200,69 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_sync_unattended(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_clone_rawappreference(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawappreference(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawappreference(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawappreference(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_rawrequest(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawrequest(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawrequest(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawrequest(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawrequest_answer(`ptr`: Long,`content`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_answer(`ptr`: Long,`content`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawrequest_author(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_author(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawrequest_content(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_content(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawrequest_fail(`ptr`: Long,`details`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_fail(`ptr`: Long,`details`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawrequest_is_open(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_is_open(`ptr`: Long,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_rawrequest_refuse(`ptr`: Long,`reason`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_refuse(`ptr`: Long,`reason`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawrequest_refuse_as_busy(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequest_refuse_as_busy(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_rawrequests(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawrequests(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawrequests(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawrequests(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawrequests_next(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawrequests_stop(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawrequests_stop(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_secretrotation(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_secretrotation(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_secretrotation(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_secretrotation(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_init_callback_vtable_secretrotation(`vtable`: UniffiVTableCallbackInterfaceSecretRotation,
     ): Unit
-    external fun uniffi_dtt_fn_method_secretrotation_derive(`ptr`: Long,`topic`: RustBuffer.ByValue,`unixMinute`: Long,`secretHash`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_secretrotation_derive(`ptr`: Long,`topic`: RustBuffer.ByValue,`unixMinute`: Long,`secretHash`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_clone_rawschedule(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawschedule(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawschedule(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawschedule(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_constructor_rawschedule_new(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_constructor_rawschedule_new(uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawschedule_change(`ptr`: Long,`from`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawschedule_change(`ptr`: Long,`from`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawschedule_derive(`ptr`: Long,`topic`: RustBuffer.ByValue,`unixMinute`: Long,`secretHash`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawschedule_derive(`ptr`: Long,`topic`: RustBuffer.ByValue,`unixMinute`: Long,`secretHash`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_clone_rawtestnet(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawtestnet(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawtestnet(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawtestnet(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_constructor_rawtestnet_start(`nodes`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtestnet_bootstrap(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtestnet_bootstrap(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawtestnet_end(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtestnet_end(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_clone_rawtopic(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawtopic(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawtopic(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawtopic(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawtopic_access(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_access(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_access_after(`ptr`: Long,`version`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1233,7 +1292,7 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_backup(`ptr`: Long,`path`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_begin_close(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_begin_close(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawtopic_broadcast(`ptr`: Long,`content`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1245,183 +1304,183 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_confirm(`ptr`: Long,`message`: RustBuffer.ByValue,`stores`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_cursor_before(`ptr`: Long,`count`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_cursor_before(`ptr`: Long,`count`: Long,uniffi_out_err: Pointer,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_delete_log(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_dht_health(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_end_close_wait(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_end_close_wait(`ptr`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawtopic_flush(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_holders(`ptr`: Long,`message`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_id(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_id(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_join_peers(`ptr`: Long,`peers`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_joined(`ptr`: Long,`limit`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_listen(`ptr`: Long,`listener`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_listen(`ptr`: Long,`listener`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_max_message_size(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_max_message_size(`ptr`: Long,uniffi_out_err: Pointer,
     ): Int
     external fun uniffi_dtt_fn_method_rawtopic_member_changes(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_members(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_neighbors(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_neighbors(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_post(`ptr`: Long,`content`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_protocol(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_protocol(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_request(`ptr`: Long,`member`: RustBuffer.ByValue,`content`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_request_any(`ptr`: Long,`content`: RustBuffer.ByValue,`limit`: Long,`nick`: RustBuffer.ByValue,`wait`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_requests(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_requests(`ptr`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_set_nick(`ptr`: Long,`nick`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_set_nick(`ptr`: Long,`nick`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawtopic_set_status(`ptr`: Long,`status`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_set_status(`ptr`: Long,`status`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_method_rawtopic_state(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_state(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawtopic_stats(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_stats(`ptr`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawtopic_stored_after(`ptr`: Long,`cursor`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_stored_after(`ptr`: Long,`cursor`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_stored_before(`ptr`: Long,`cursor`: RustBuffer.ByValue,`count`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_stored_before(`ptr`: Long,`cursor`: RustBuffer.ByValue,`count`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_subscribe(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_subscribe(`ptr`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_subscribe_after(`ptr`: Long,`cursor`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_subscribe_after(`ptr`: Long,`cursor`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_ticket(`ptr`: Long,`addresses`: Byte,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_ticket(`ptr`: Long,`addresses`: Byte,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawtopic_local_values(`ptr`: Long,`filter`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_local_values(`ptr`: Long,`filter`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_rawtopic_value(`ptr`: Long,`key`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_value(`ptr`: Long,`key`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_values(`ptr`: Long,`filter`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_watch(`ptr`: Long,`filter`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_rawtopic_watch(`ptr`: Long,`filter`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_write_value(`ptr`: Long,`key`: RustBuffer.ByValue,`content`: RustBuffer.ByValue,`stores`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_clone_rawwatch(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_clone_rawwatch(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_free_rawwatch(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_free_rawwatch(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
     external fun uniffi_dtt_fn_method_rawwatch_next(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_relays_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_relays_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_message_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_message_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_messageid_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_messageid_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_messageid_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_messageid_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_messageid_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_messageid_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_savedfile_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_upload_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_upload_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_upload_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_upload_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_upload_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_upload_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_nodeid_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_nodeid_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_topicid_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_topicid_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_method_member_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_member_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_member_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_member_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_member_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_member_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_value_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_value_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_method_value_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_method_value_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_func_managed_ticket(`owner`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_managed_ticket(`owner`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_raw_end_all_close_waits(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_raw_end_all_close_waits(uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_func_raw_alive_tasks(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_raw_alive_tasks(uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_func_raw_fail_on_purpose(`kind`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_raw_fail_on_purpose(`kind`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_func_error_kind_name(`kind`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_error_kind_name(`kind`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_library_version(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_library_version(uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_node_id_bytes(`id`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_node_id_bytes(`id`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_node_id_of_bytes(`bytes`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_node_id_of_bytes(`bytes`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_topic_id_bytes(`id`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_topic_id_bytes(`id`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_topic_id_of_bytes(`bytes`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_topic_id_of_bytes(`bytes`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_topic_id_of_name(`name`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_topic_id_of_name(`name`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_topic_slot(`topic`: RustBuffer.ByValue,`unixMinute`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_topic_slot(`topic`: RustBuffer.ByValue,`unixMinute`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_unix_minute(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_unix_minute(uniffi_out_err: Pointer,
     ): Long
-    external fun uniffi_dtt_fn_func_generate_secret_key(uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_generate_secret_key(uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_node_id_of_secret_key(`key`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_node_id_of_secret_key(`key`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_secret_key_of_bytes(`bytes`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_secret_key_of_bytes(`bytes`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_set_log_listener(`level`: RustBuffer.ByValue,`listener`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_set_log_listener(`level`: RustBuffer.ByValue,`listener`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun uniffi_dtt_fn_func_raw_node_config_with_options(`config`: RustBuffer.ByValue,`text`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_raw_node_config_with_options(`config`: RustBuffer.ByValue,`text`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_default_rotation(`topic`: RustBuffer.ByValue,`unixMinute`: Long,`secretHash`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_default_rotation(`topic`: RustBuffer.ByValue,`unixMinute`: Long,`secretHash`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_testnet_node_config(`bootstrap`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_testnet_node_config(`bootstrap`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_create_ticket(`name`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_create_ticket(`name`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_ticket_is_invitation(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_ticket_is_invitation(`ticket`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Byte
-    external fun uniffi_dtt_fn_func_ticket_name(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_ticket_name(`ticket`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_func_ticket_of_public_topic(`name`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_func_ticket_of_secret(`name`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_func_ticket_of_text(`text`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_ticket_of_text(`text`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun uniffi_dtt_fn_func_ticket_owner(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun uniffi_dtt_fn_func_ticket_owner(`ticket`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun ffi_dtt_rustbuffer_alloc(`size`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rustbuffer_alloc(`size`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun ffi_dtt_rustbuffer_from_bytes(`bytes`: ForeignBytes.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rustbuffer_from_bytes(`bytes`: ForeignBytes.ByValue,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
-    external fun ffi_dtt_rustbuffer_free(`buf`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rustbuffer_free(`buf`: RustBuffer.ByValue,uniffi_out_err: Pointer,
     ): Unit
-    external fun ffi_dtt_rustbuffer_reserve(`buf`: RustBuffer.ByValue,`additional`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rustbuffer_reserve(`buf`: RustBuffer.ByValue,`additional`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun ffi_dtt_rust_future_poll_u8(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1429,7 +1488,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_u8(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_u8(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_u8(`handle`: Long,uniffi_out_err: Pointer,
     ): Int
     external fun ffi_dtt_rust_future_poll_i8(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1437,7 +1496,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_i8(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_i8(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_i8(`handle`: Long,uniffi_out_err: Pointer,
     ): Byte
     external fun ffi_dtt_rust_future_poll_u16(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1445,7 +1504,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_u16(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_u16(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_u16(`handle`: Long,uniffi_out_err: Pointer,
     ): Int
     external fun ffi_dtt_rust_future_poll_i16(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1453,7 +1512,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_i16(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_i16(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_i16(`handle`: Long,uniffi_out_err: Pointer,
     ): Short
     external fun ffi_dtt_rust_future_poll_u32(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1461,7 +1520,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_u32(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_u32(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_u32(`handle`: Long,uniffi_out_err: Pointer,
     ): Int
     external fun ffi_dtt_rust_future_poll_i32(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1469,7 +1528,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_i32(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_i32(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_i32(`handle`: Long,uniffi_out_err: Pointer,
     ): Int
     external fun ffi_dtt_rust_future_poll_u64(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1477,7 +1536,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_u64(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_u64(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_u64(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
     external fun ffi_dtt_rust_future_poll_i64(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1485,7 +1544,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_i64(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_i64(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_i64(`handle`: Long,uniffi_out_err: Pointer,
     ): Long
     external fun ffi_dtt_rust_future_poll_f32(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1493,7 +1552,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_f32(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_f32(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_f32(`handle`: Long,uniffi_out_err: Pointer,
     ): Float
     external fun ffi_dtt_rust_future_poll_f64(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1501,7 +1560,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_f64(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_f64(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_f64(`handle`: Long,uniffi_out_err: Pointer,
     ): Double
     external fun ffi_dtt_rust_future_poll_rust_buffer(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1509,7 +1568,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_rust_buffer(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_rust_buffer(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_rust_buffer(`handle`: Long,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
     external fun ffi_dtt_rust_future_poll_void(`handle`: Long,`callback`: UniffiRustFutureContinuationCallback,`callbackData`: Long,
     ): Unit
@@ -1517,7 +1576,7 @@ internal object UniffiLib {
     ): Unit
     external fun ffi_dtt_rust_future_free_void(`handle`: Long,
     ): Unit
-    external fun ffi_dtt_rust_future_complete_void(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    external fun ffi_dtt_rust_future_complete_void(`handle`: Long,uniffi_out_err: Pointer,
     ): Unit
 
 
@@ -1525,7 +1584,7 @@ internal object UniffiLib {
 
 private fun uniffiCheckContractApiVersion(lib: IntegrityCheckingUniffiLib) {
     // Get the bindings contract version from our ComponentInterface
-    val bindings_contract_version = 30
+    val bindings_contract_version = 33
     // Get the scaffolding contract version by calling the into the dylib
     val scaffolding_contract_version = lib.ffi_dtt_uniffi_contract_version()
     if (bindings_contract_version != scaffolding_contract_version) {
@@ -1534,397 +1593,397 @@ private fun uniffiCheckContractApiVersion(lib: IntegrityCheckingUniffiLib) {
 }
 @Suppress("UNUSED_PARAMETER")
 private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
-    if ((lib.uniffi_dtt_checksum_func_managed_ticket() and 0xFFFF) != 20862) {
+    if ((lib.uniffi_dtt_checksum_func_managed_ticket() and 0xFFFF) != 49126) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_raw_end_all_close_waits() and 0xFFFF) != 48171) {
+    if ((lib.uniffi_dtt_checksum_func_raw_end_all_close_waits() and 0xFFFF) != 60311) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_raw_alive_tasks() and 0xFFFF) != 42095) {
+    if ((lib.uniffi_dtt_checksum_func_raw_alive_tasks() and 0xFFFF) != 58005) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_raw_fail_on_purpose() and 0xFFFF) != 35069) {
+    if ((lib.uniffi_dtt_checksum_func_raw_fail_on_purpose() and 0xFFFF) != 20520) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_error_kind_name() and 0xFFFF) != 16584) {
+    if ((lib.uniffi_dtt_checksum_func_error_kind_name() and 0xFFFF) != 18193) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_library_version() and 0xFFFF) != 61265) {
+    if ((lib.uniffi_dtt_checksum_func_library_version() and 0xFFFF) != 2191) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_node_id_bytes() and 0xFFFF) != 26512) {
+    if ((lib.uniffi_dtt_checksum_func_node_id_bytes() and 0xFFFF) != 53439) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_node_id_of_bytes() and 0xFFFF) != 29170) {
+    if ((lib.uniffi_dtt_checksum_func_node_id_of_bytes() and 0xFFFF) != 19260) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_topic_id_bytes() and 0xFFFF) != 3450) {
+    if ((lib.uniffi_dtt_checksum_func_topic_id_bytes() and 0xFFFF) != 63728) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_topic_id_of_bytes() and 0xFFFF) != 46820) {
+    if ((lib.uniffi_dtt_checksum_func_topic_id_of_bytes() and 0xFFFF) != 55271) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_topic_id_of_name() and 0xFFFF) != 11663) {
+    if ((lib.uniffi_dtt_checksum_func_topic_id_of_name() and 0xFFFF) != 31055) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_topic_slot() and 0xFFFF) != 50064) {
+    if ((lib.uniffi_dtt_checksum_func_topic_slot() and 0xFFFF) != 23263) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_unix_minute() and 0xFFFF) != 63316) {
+    if ((lib.uniffi_dtt_checksum_func_unix_minute() and 0xFFFF) != 3700) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_generate_secret_key() and 0xFFFF) != 33434) {
+    if ((lib.uniffi_dtt_checksum_func_generate_secret_key() and 0xFFFF) != 30282) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_node_id_of_secret_key() and 0xFFFF) != 62346) {
+    if ((lib.uniffi_dtt_checksum_func_node_id_of_secret_key() and 0xFFFF) != 14435) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_secret_key_of_bytes() and 0xFFFF) != 57217) {
+    if ((lib.uniffi_dtt_checksum_func_secret_key_of_bytes() and 0xFFFF) != 56180) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_set_log_listener() and 0xFFFF) != 9139) {
+    if ((lib.uniffi_dtt_checksum_func_set_log_listener() and 0xFFFF) != 21750) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_raw_node_config_with_options() and 0xFFFF) != 53574) {
+    if ((lib.uniffi_dtt_checksum_func_raw_node_config_with_options() and 0xFFFF) != 51558) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_default_rotation() and 0xFFFF) != 2228) {
+    if ((lib.uniffi_dtt_checksum_func_default_rotation() and 0xFFFF) != 31166) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_testnet_node_config() and 0xFFFF) != 33330) {
+    if ((lib.uniffi_dtt_checksum_func_testnet_node_config() and 0xFFFF) != 5570) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_create_ticket() and 0xFFFF) != 11912) {
+    if ((lib.uniffi_dtt_checksum_func_create_ticket() and 0xFFFF) != 16940) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_ticket_is_invitation() and 0xFFFF) != 56875) {
+    if ((lib.uniffi_dtt_checksum_func_ticket_is_invitation() and 0xFFFF) != 29728) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_ticket_name() and 0xFFFF) != 35248) {
+    if ((lib.uniffi_dtt_checksum_func_ticket_name() and 0xFFFF) != 30964) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_ticket_of_public_topic() and 0xFFFF) != 47723) {
+    if ((lib.uniffi_dtt_checksum_func_ticket_of_public_topic() and 0xFFFF) != 64926) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_ticket_of_secret() and 0xFFFF) != 12582) {
+    if ((lib.uniffi_dtt_checksum_func_ticket_of_secret() and 0xFFFF) != 38929) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_ticket_of_text() and 0xFFFF) != 4600) {
+    if ((lib.uniffi_dtt_checksum_func_ticket_of_text() and 0xFFFF) != 798) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_func_ticket_owner() and 0xFFFF) != 54482) {
+    if ((lib.uniffi_dtt_checksum_func_ticket_owner() and 0xFFFF) != 33675) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawcancel_cancel() and 0xFFFF) != 38946) {
+    if ((lib.uniffi_dtt_checksum_method_rawcancel_cancel() and 0xFFFF) != 35964) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_end() and 0xFFFF) != 40631) {
+    if ((lib.uniffi_dtt_checksum_method_rawevents_end() and 0xFFFF) != 26714) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_ready() and 0xFFFF) != 57541) {
+    if ((lib.uniffi_dtt_checksum_method_rawevents_ready() and 0xFFFF) != 58892) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_rewind() and 0xFFFF) != 55046) {
+    if ((lib.uniffi_dtt_checksum_method_rawevents_rewind() and 0xFFFF) != 6821) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_take() and 0xFFFF) != 2593) {
+    if ((lib.uniffi_dtt_checksum_method_rawevents_take() and 0xFFFF) != 12153) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_eventlistener_on_event() and 0xFFFF) != 36429) {
+    if ((lib.uniffi_dtt_checksum_method_eventlistener_on_event() and 0xFFFF) != 57594) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_eventlistener_on_end() and 0xFFFF) != 46607) {
+    if ((lib.uniffi_dtt_checksum_method_eventlistener_on_end() and 0xFFFF) != 49303) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawlistening_stop() and 0xFFFF) != 64151) {
+    if ((lib.uniffi_dtt_checksum_method_rawlistening_stop() and 0xFFFF) != 48028) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_loglistener_on_line() and 0xFFFF) != 9821) {
+    if ((lib.uniffi_dtt_checksum_method_loglistener_on_line() and 0xFFFF) != 33175) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawmemberchanges_next() and 0xFFFF) != 10826) {
+    if ((lib.uniffi_dtt_checksum_method_rawmemberchanges_next() and 0xFFFF) != 45293) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_address() and 0xFFFF) != 54086) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_address() and 0xFFFF) != 12289) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_app_reference() and 0xFFFF) != 2906) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_app_reference() and 0xFFFF) != 35487) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_begin_close() and 0xFFFF) != 65443) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_begin_close() and 0xFFFF) != 53155) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_close() and 0xFFFF) != 13959) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_close() and 0xFFFF) != 16357) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_end_close_wait() and 0xFFFF) != 50108) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_end_close_wait() and 0xFFFF) != 26296) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_id() and 0xFFFF) != 53695) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_id() and 0xFFFF) != 51974) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_is_closed() and 0xFFFF) != 21278) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_is_closed() and 0xFFFF) != 15995) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_is_paused() and 0xFFFF) != 54894) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_is_paused() and 0xFFFF) != 63003) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_is_suspended() and 0xFFFF) != 61657) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_is_suspended() and 0xFFFF) != 35387) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_join() and 0xFFFF) != 16188) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_join() and 0xFFFF) != 16439) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_join_id() and 0xFFFF) != 59597) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_join_id() and 0xFFFF) != 12397) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_join_ticket() and 0xFFFF) != 41071) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_join_ticket() and 0xFFFF) != 45227) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_network_changed() and 0xFFFF) != 6646) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_network_changed() and 0xFFFF) != 40800) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_path() and 0xFFFF) != 24052) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_path() and 0xFFFF) != 23613) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_pause() and 0xFFFF) != 46478) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_pause() and 0xFFFF) != 46295) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_resume() and 0xFFFF) != 14270) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_resume() and 0xFFFF) != 23874) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_stats() and 0xFFFF) != 7202) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_stats() and 0xFFFF) != 61637) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_suspend() and 0xFFFF) != 35771) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_suspend() and 0xFFFF) != 2292) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_sync() and 0xFFFF) != 34708) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync() and 0xFFFF) != 50876) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_sync_report() and 0xFFFF) != 38732) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync_report() and 0xFFFF) != 43697) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_sync_unattended() and 0xFFFF) != 52119) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync_unattended() and 0xFFFF) != 12401) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_answer() and 0xFFFF) != 2365) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_answer() and 0xFFFF) != 21211) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_author() and 0xFFFF) != 62267) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_author() and 0xFFFF) != 46792) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_content() and 0xFFFF) != 20589) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_content() and 0xFFFF) != 28616) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_fail() and 0xFFFF) != 40078) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_fail() and 0xFFFF) != 19844) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_is_open() and 0xFFFF) != 13544) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_is_open() and 0xFFFF) != 51273) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse() and 0xFFFF) != 7688) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse() and 0xFFFF) != 40901) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse_as_busy() and 0xFFFF) != 51302) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse_as_busy() and 0xFFFF) != 64384) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequests_next() and 0xFFFF) != 48048) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequests_next() and 0xFFFF) != 32188) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequests_stop() and 0xFFFF) != 30420) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequests_stop() and 0xFFFF) != 27185) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_secretrotation_derive() and 0xFFFF) != 51691) {
+    if ((lib.uniffi_dtt_checksum_method_secretrotation_derive() and 0xFFFF) != 36714) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawschedule_change() and 0xFFFF) != 51618) {
+    if ((lib.uniffi_dtt_checksum_method_rawschedule_change() and 0xFFFF) != 3494) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawschedule_derive() and 0xFFFF) != 26608) {
+    if ((lib.uniffi_dtt_checksum_method_rawschedule_derive() and 0xFFFF) != 8580) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtestnet_bootstrap() and 0xFFFF) != 37503) {
+    if ((lib.uniffi_dtt_checksum_method_rawtestnet_bootstrap() and 0xFFFF) != 38470) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtestnet_end() and 0xFFFF) != 45539) {
+    if ((lib.uniffi_dtt_checksum_method_rawtestnet_end() and 0xFFFF) != 58117) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_access() and 0xFFFF) != 55781) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_access() and 0xFFFF) != 46019) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_access_after() and 0xFFFF) != 25324) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_access_after() and 0xFFFF) != 56364) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 1136) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 14991) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() and 0xFFFF) != 60375) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() and 0xFFFF) != 35707) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_collect_history() and 0xFFFF) != 55046) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_collect_history() and 0xFFFF) != 5889) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_grant() and 0xFFFF) != 48863) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_grant() and 0xFFFF) != 45123) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_invitations() and 0xFFFF) != 8131) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_invitations() and 0xFFFF) != 30554) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_invite() and 0xFFFF) != 34923) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_invite() and 0xFFFF) != 34552) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove() and 0xFFFF) != 21094) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove() and 0xFFFF) != 42253) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove_with() and 0xFFFF) != 43460) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove_with() and 0xFFFF) != 56148) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_save_piece() and 0xFFFF) != 48980) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_save_piece() and 0xFFFF) != 15349) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_send_descriptor() and 0xFFFF) != 41698) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_send_descriptor() and 0xFFFF) != 20326) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_send_file() and 0xFFFF) != 7995) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_send_file() and 0xFFFF) != 22593) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_unconfirmed() and 0xFFFF) != 36572) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_unconfirmed() and 0xFFFF) != 65177) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_backup() and 0xFFFF) != 63191) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_backup() and 0xFFFF) != 31653) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_begin_close() and 0xFFFF) != 40351) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_begin_close() and 0xFFFF) != 12597) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_broadcast() and 0xFFFF) != 16340) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_broadcast() and 0xFFFF) != 60555) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() and 0xFFFF) != 40227) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() and 0xFFFF) != 38361) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 15535) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 57807) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_commit() and 0xFFFF) != 1698) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_commit() and 0xFFFF) != 34055) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_confirm() and 0xFFFF) != 64857) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_confirm() and 0xFFFF) != 32488) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 1512) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 3395) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_delete_log() and 0xFFFF) != 30479) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_delete_log() and 0xFFFF) != 55865) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_dht_health() and 0xFFFF) != 27664) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_dht_health() and 0xFFFF) != 63215) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_end_close_wait() and 0xFFFF) != 29418) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_end_close_wait() and 0xFFFF) != 14282) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_flush() and 0xFFFF) != 43758) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_flush() and 0xFFFF) != 53713) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_holders() and 0xFFFF) != 27102) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_holders() and 0xFFFF) != 23086) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_id() and 0xFFFF) != 3349) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_id() and 0xFFFF) != 23375) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_join_peers() and 0xFFFF) != 38206) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_join_peers() and 0xFFFF) != 17653) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_joined() and 0xFFFF) != 26972) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_joined() and 0xFFFF) != 20799) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_listen() and 0xFFFF) != 27051) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_listen() and 0xFFFF) != 21365) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_max_message_size() and 0xFFFF) != 27180) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_max_message_size() and 0xFFFF) != 6724) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_member_changes() and 0xFFFF) != 18809) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_member_changes() and 0xFFFF) != 11318) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_members() and 0xFFFF) != 12329) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_members() and 0xFFFF) != 56182) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_neighbors() and 0xFFFF) != 64045) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_neighbors() and 0xFFFF) != 34521) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_post() and 0xFFFF) != 54465) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_post() and 0xFFFF) != 9861) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_protocol() and 0xFFFF) != 971) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_protocol() and 0xFFFF) != 15816) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_request() and 0xFFFF) != 51073) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_request() and 0xFFFF) != 19863) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_request_any() and 0xFFFF) != 29781) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_request_any() and 0xFFFF) != 32348) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_requests() and 0xFFFF) != 52813) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_requests() and 0xFFFF) != 26019) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_set_nick() and 0xFFFF) != 3087) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_set_nick() and 0xFFFF) != 52915) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_set_status() and 0xFFFF) != 62005) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_set_status() and 0xFFFF) != 29393) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_state() and 0xFFFF) != 49887) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_state() and 0xFFFF) != 6832) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_stats() and 0xFFFF) != 57876) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_stats() and 0xFFFF) != 62875) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_stored_after() and 0xFFFF) != 64291) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_stored_after() and 0xFFFF) != 64218) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_stored_before() and 0xFFFF) != 32141) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_stored_before() and 0xFFFF) != 8533) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_subscribe() and 0xFFFF) != 31288) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_subscribe() and 0xFFFF) != 33825) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_subscribe_after() and 0xFFFF) != 30739) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_subscribe_after() and 0xFFFF) != 37118) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_ticket() and 0xFFFF) != 54173) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_ticket() and 0xFFFF) != 27179) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_local_values() and 0xFFFF) != 45134) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_local_values() and 0xFFFF) != 11550) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_value() and 0xFFFF) != 60772) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_value() and 0xFFFF) != 16398) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_values() and 0xFFFF) != 16860) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_values() and 0xFFFF) != 22599) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_watch() and 0xFFFF) != 53583) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_watch() and 0xFFFF) != 35262) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_write_value() and 0xFFFF) != 5895) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_write_value() and 0xFFFF) != 57336) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawwatch_next() and 0xFFFF) != 45739) {
+    if ((lib.uniffi_dtt_checksum_method_rawwatch_next() and 0xFFFF) != 52001) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_constructor_rawcancel_new() and 0xFFFF) != 21588) {
+    if ((lib.uniffi_dtt_checksum_constructor_rawcancel_new() and 0xFFFF) != 14619) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_constructor_rawnode_spawn() and 0xFFFF) != 30804) {
+    if ((lib.uniffi_dtt_checksum_constructor_rawnode_spawn() and 0xFFFF) != 52837) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_constructor_rawschedule_new() and 0xFFFF) != 45756) {
+    if ((lib.uniffi_dtt_checksum_constructor_rawschedule_new() and 0xFFFF) != 62496) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_constructor_rawtestnet_start() and 0xFFFF) != 53227) {
+    if ((lib.uniffi_dtt_checksum_constructor_rawtestnet_start() and 0xFFFF) != 11723) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
 }
@@ -1957,7 +2016,8 @@ internal object uniffiRustFutureContinuationCallbackImpl: UniffiRustFutureContin
 internal suspend fun<T, F, E: kotlin.Exception> uniffiRustCallAsync(
     rustFuture: Long,
     pollFunc: (Long, UniffiRustFutureContinuationCallback, Long) -> Unit,
-    completeFunc: (Long, UniffiRustCallStatus) -> F,
+    // Takes a pointer to the call status, see `UniffiRustCallStatusBuffer`.
+    completeFunc: (Long, Pointer) -> F,
     freeFunc: (Long) -> Unit,
     liftFunc: (F) -> T,
     errorHandler: UniffiRustCallStatusErrorHandler<E>
@@ -1973,6 +2033,9 @@ internal suspend fun<T, F, E: kotlin.Exception> uniffiRustCallAsync(
             }
         } while (pollResult != UNIFFI_RUST_FUTURE_POLL_READY);
 
+        // Polling takes no call status. Completing does, and runs on whichever thread resumed
+        // this coroutine. That's fine: the call doesn't suspend, so it acquires and releases a
+        // status buffer of that thread around a single synchronous FFI call.
         return liftFunc(
             uniffiRustCallWithError(errorHandler, { status -> completeFunc(rustFuture, status) })
         )
@@ -2642,7 +2705,12 @@ open class EventListenerImpl: Disposable, AutoCloseable, EventListener
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_eventlistener(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_eventlistener(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -3010,7 +3078,12 @@ open class LogListenerImpl: Disposable, AutoCloseable, LogListener
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_loglistener(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_loglistener(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -3338,7 +3411,12 @@ open class RawAppReference: Disposable, AutoCloseable, RawAppReferenceInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawappreference(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawappreference(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -3600,7 +3678,12 @@ open class RawCancel: Disposable, AutoCloseable, RawCancelInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawcancel(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawcancel(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -3891,7 +3974,12 @@ open class RawEvents: Disposable, AutoCloseable, RawEventsInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawevents(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawevents(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -4220,7 +4308,12 @@ open class RawListening: Disposable, AutoCloseable, RawListeningInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawlistening(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawlistening(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -4487,7 +4580,12 @@ open class RawMemberChanges: Disposable, AutoCloseable, RawMemberChangesInterfac
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawmemberchanges(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawmemberchanges(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -4864,7 +4962,12 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawnode(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawnode(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -5627,7 +5730,12 @@ open class RawRequest: Disposable, AutoCloseable, RawRequestInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawrequest(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawrequest(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -5996,7 +6104,12 @@ open class RawRequests: Disposable, AutoCloseable, RawRequestsInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawrequests(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawrequests(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -6304,7 +6417,12 @@ open class RawSchedule: Disposable, AutoCloseable, RawScheduleInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawschedule(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawschedule(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -6599,7 +6717,12 @@ open class RawTestnet: Disposable, AutoCloseable, RawTestnetInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawtestnet(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawtestnet(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -7166,7 +7289,12 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawtopic(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawtopic(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -8655,7 +8783,12 @@ open class RawWatch: Disposable, AutoCloseable, RawWatchInterface
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_rawwatch(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_rawwatch(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
@@ -8947,7 +9080,12 @@ open class SecretRotationImpl: Disposable, AutoCloseable, SecretRotation
             throw InternalException("uniffiCloneHandle() called on NoHandle object");
         }
         return uniffiRustCall() { status ->
-            UniffiLib.uniffi_dtt_fn_clone_secretrotation(handle, status)
+            UniffiLib.uniffi_dtt_fn_clone_secretrotation(handle, status).also {
+                // Use a reachability fence to ensure this object isn't finalized while `handle` is
+                // "in-flight" to the Rust side of things.  Otherwise, it's possible that the GC could
+                // finalize this object and free the handle before Rust can clone it.
+                java.lang.ref.Reference.reachabilityFence(this)
+            }
         }
     }
 
