@@ -155,7 +155,7 @@ python_environment() {
 
 # The pinned linter of C and C++: the name of its program, and of Debian's package.
 # shellcheck disable=SC2034
-clang_tidy='clang-tidy-19'
+clang_tidy='clang-tidy-22'
 
 # copy_checkout FOLDER: what a clone of the work tree would have. The files keep their times, so cargo compiles nothing again.
 copy_checkout() {
