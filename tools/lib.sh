@@ -143,14 +143,16 @@ python_package() {
   python3 -m compileall -q "$2/dtt"
 }
 
-# python_environment FOLDER GROUP: a virtual environment with a dependency group of pyproject.toml, made anew if a group has changed.
+# python_environment FOLDER GROUP [INTERPRETER]: a virtual environment with a dependency group of pyproject.toml, made anew if a group or
+# the interpreter's version has changed.
 python_environment() {
-  local venv=$1 group=$2 wanted install=("$1/bin/python" -m pip install --quiet --disable-pip-version-check)
-  wanted="$group $(sed -n '/^\[dependency-groups\]/,/^\[/p' pyproject.toml)"
+  local venv=$1 group=$2 python=${3:-python3} wanted install=("$1/bin/python" -m pip install --quiet --disable-pip-version-check)
+  wanted="$group $("$python" --version) $(sed -n '/^\[dependency-groups\]/,/^\[/p' pyproject.toml)"
   [ "$(cat "$venv/wanted" 2>/dev/null)" != "$wanted" ] || return 0
-  # The pip that comes with Python 3.10 knows no groups.
-  python3 -m venv --clear "$venv" && "${install[@]}" --no-compile 'pip>=25.1' && "${install[@]}" --group "$group" &&
-    echo "$wanted" >"$venv/wanted"
+  "$python" -m venv --clear "$venv" || return
+  # The pip of an older interpreter knows no groups.
+  [ $# = 2 ] || "${install[@]}" --no-compile 'pip>=25.1' || return
+  "${install[@]}" --group "$group" && echo "$wanted" >"$venv/wanted"
 }
 
 # The pinned linter of C and C++: the name of its program, and of Debian's package.

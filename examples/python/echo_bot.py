@@ -15,7 +15,7 @@ import dtt
 def parse(content: bytes) -> Any:
     try:
         return json.loads(content)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         # The message is a file, or comes from another program.
         return None
 

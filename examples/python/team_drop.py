@@ -153,7 +153,7 @@ class Chat:
         try:
             said = json.loads(content)
             nick, text = str(said["nick"]), str(said["text"])
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except ValueError, KeyError, TypeError, RecursionError:
             return "? " + printable(content.decode(errors="replace"))[:1000]
         match said.get("drop"):
             case [str(name), int(size), str(digest)] if len(digest) == 64 and digest.isalnum():

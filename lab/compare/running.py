@@ -85,7 +85,7 @@ class _Runner:
         process = self.processes.pop(name)
         try:
             self.meter.add(name, process.id)
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             raise NoAnswerError("the process died") from None
         finally:
             process.kill()

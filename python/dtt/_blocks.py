@@ -41,7 +41,7 @@ class Blocks:
             return self._topics.setdefault(key, SharedTopic(key))
 
     @contextlib.contextmanager
-    def closed_meanwhile(self) -> Generator[set[Hashable], None, None]:
+    def closed_meanwhile(self) -> Generator[set[Hashable]]:
         """Collects the keys of the topics that blocks close."""
         observer = object()
         with self.lock:
@@ -101,7 +101,7 @@ class Join:
         self._closed_keys: set[Hashable] = set()
 
     @contextlib.contextmanager
-    def attempt(self, node: _dtt.Node) -> Generator[_dtt.Call[_dtt.Topic], None, None]:
+    def attempt(self, node: _dtt.Node) -> Generator[_dtt.Call[_dtt.Topic]]:
         """Gives a call of the engine. Pass its result to :meth:`accept` inside the ``with`` block."""
         _dtt.check_fork()
         with self._blocks.closed_meanwhile() as self._closed_keys:

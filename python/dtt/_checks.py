@@ -15,14 +15,11 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, ClassVar, cast
+from typing import Any, ClassVar, Self, cast
 
 from dtt import _dtt
 from dtt._dtt import SecretKey
 from dtt._errors import InvalidArgumentError
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 #: A time: seconds, or a ``timedelta``.
 Duration = float | timedelta

@@ -39,7 +39,7 @@ def has_program_failed() -> bool:
 
 
 @contextlib.contextmanager
-def yielding_to(error: BaseException | None, native: _Closable) -> Generator[None, None, None]:
+def yielding_to(error: BaseException | None, native: _Closable) -> Generator[None]:
     """Surrounds the wait for a close. The engine logs an unacknowledged message in any case."""
     if not is_failure(error):
         yield

@@ -2,17 +2,13 @@
 
 import sys
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Buffer, Callable, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Generic, Literal, TypeVar, final
-
-from typing_extensions import Buffer, Self
+from typing import Any, Literal, Self, final
 
 from dtt._members import Member, MemberChanged, MemberJoined, MemberLeft
 from dtt._values import Value
-
-_T_co = TypeVar("_T_co", covariant=True)
 
 VERSION: str
 #: How long closing may take, in seconds.
@@ -237,10 +233,10 @@ class StateChanged:
     def __reduce__(self) -> tuple[Any, ...]: ...
 
 @final
-class Call(Generic[_T_co]):
+class Call[T]:
     def done(self) -> bool: ...
     def arm(self, token: int) -> bool: ...
-    def result(self) -> _T_co: ...
+    def result(self) -> T: ...
     def cancel(self) -> None: ...
 
 @final

@@ -10,7 +10,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self
 
 from dtt import _clock, _dtt, _logging, _qt, _services, _wait
 from dtt._checks import Duration, is_coroutine_function, seconds
@@ -23,9 +23,6 @@ from dtt._watchdog import Watchdog, name_of
 if TYPE_CHECKING:
     import asyncio
 
-    from typing_extensions import Self
-
-T = TypeVar("T")
 
 #: Something that happened on a topic. Match it by class. :class:`Received` has a message.
 Event = (
@@ -53,7 +50,7 @@ def received(fields: dict[str, Any]) -> Received:
 BATCH = 256
 
 
-class _Source(Protocol[T]):
+class _Source[T](Protocol):
     """A native queue or watch."""
 
     def take(self, into: collections.deque[T], max: int, token: int | None = None) -> int | None: ...
@@ -95,7 +92,7 @@ class LogQueue:
             following.close()
 
 
-class Reader(Generic[T]):
+class Reader[T]:
     """Reads events or values from the engine: see :class:`Events`."""
 
     __slots__ = ("__weakref__", "_buffer", "_ended", "_filling", "_keep", "_queue", "_timeout")
@@ -451,7 +448,7 @@ class Subscription:
     def _call(self, loop: asyncio.AbstractEventLoop, event: Event) -> None:
         try:
             self._deliver(event)
-        except (SystemExit, KeyboardInterrupt):
+        except SystemExit, KeyboardInterrupt:
             raise
         except BaseException as error:
             context = {"message": "a dtt callback raised", "exception": error, "callback": self._callback}

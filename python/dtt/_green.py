@@ -80,9 +80,7 @@ class Wait:
 
 
 @contextlib.contextmanager
-def waiting(
-    add: Callable[[Callable[[], object]], int], forget: Callable[[int], bool]
-) -> Generator[tuple[int, Wait], None, None]:
+def waiting(add: Callable[[Callable[[], object]], int], forget: Callable[[int], bool]) -> Generator[tuple[int, Wait]]:
     """A wait of this greenlet. `forget` returns whether the wait was still there."""
     wait = Wait()
     number = None

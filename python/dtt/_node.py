@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
 from types import TracebackType
-from typing import TYPE_CHECKING, ClassVar, overload
+from typing import ClassVar, Unpack, overload
 
 from dtt import _closing, _dtt, _logging, _requests, _stats, _wait
 from dtt._access import ticket_of
@@ -26,9 +26,6 @@ from dtt._options import NodeConfig, NodeOptions
 from dtt._resuming import Position
 from dtt._stats import NodeStats
 from dtt._topic import Joining, Topic
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 @dataclass(frozen=True)

@@ -5,16 +5,13 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 from types import TracebackType
-from typing import TYPE_CHECKING
+from typing import Unpack
 
 from dtt import _dtt, _wait
 from dtt._checks import count, texts
 from dtt._config import node_config
 from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._options import DhtConfig, NodeConfig, NodeOptions, TopicConfig
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 class Testnet:

@@ -10,7 +10,7 @@ import weakref
 from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from pathlib import Path
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, Self, cast
 
 from dtt import _closing, _dtt, _requests, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
@@ -29,11 +29,6 @@ from dtt._requests import MemberResponse, RequestHandler
 from dtt._resuming import LoggedEvents, NamedReaderEvents, Position, ResumingEvents
 from dtt._stats import DhtHealth, TopicStats
 from dtt._values import Value
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-_R = TypeVar("_R", bound=Reader[Any])
 
 #: The state of a topic.
 TopicState = Literal["looking_up", "joined", "alone"]
@@ -375,7 +370,7 @@ class BaseTopic:
         if (position := self._node._positions.get(self._id)) is not None:
             position.end()
 
-    def _track(self, reader: _R) -> _R:
+    def _track[R: Reader[Any]](self, reader: R) -> R:
         """Has a reader end with this handle's last block."""
         with self._node._blocks.lock:
             self._rejoin = None

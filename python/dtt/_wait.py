@@ -16,7 +16,7 @@ import sys
 import threading
 import weakref
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from dtt import _clock, _closing, _dtt, _green, _logging, _services, _timers
 from dtt._errors import ClosedError, DttError, ForkedError
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     # Importing asyncio takes longer than importing dtt, and programs without a loop do not need it.
     import asyncio
 
-T = TypeVar("T")
 
 #: How long the end of the process waits for the threads to end, in seconds. This is a part of the limit for closing.
 THREADS_LIMIT = 0.4
@@ -210,7 +209,7 @@ def _call_all(loop: asyncio.AbstractEventLoop, thens: list[Callable[[], object]]
     for place, then in enumerate(thens):
         try:
             then()
-        except (SystemExit, KeyboardInterrupt):
+        except SystemExit, KeyboardInterrupt:
             # This is how a program leaves its loop. The other functions have their turn if it comes back.
             loop.call_soon(_call_all, loop, thens[place + 1 :])
             raise
@@ -224,7 +223,7 @@ def set_done(future: asyncio.Future[None]) -> None:
 
 
 @contextlib.contextmanager
-def awaited() -> Generator[tuple[int, asyncio.Future[None]], None, None]:
+def awaited() -> Generator[tuple[int, asyncio.Future[None]]]:
     """A wait of the running loop: its number, and the future that is done when it is over."""
     running = loop()
     future = running.create_future()
@@ -236,7 +235,7 @@ def awaited() -> Generator[tuple[int, asyncio.Future[None]], None, None]:
 
 
 @contextlib.contextmanager
-def blocked() -> Generator[tuple[int, threading.Lock | _green.Wait], None, None]:
+def blocked() -> Generator[tuple[int, threading.Lock | _green.Wait]]:
     """A wait of this thread: its number, and a lock that can be acquired when it is over."""
     if _green.is_on():
         with _green.waiting(functools.partial(add, None), forget) as wait:
@@ -270,7 +269,7 @@ async def done(call: _dtt.Call[object]) -> None:
                 await future
 
 
-async def result(call: _dtt.Call[T]) -> T:
+async def result[T](call: _dtt.Call[T]) -> T:
     """Awaits a call of the engine. Cancelling the wait cancels the call."""
     try:
         await done(call)
@@ -306,7 +305,7 @@ def block_done(call: _dtt.Call[object]) -> None:
                 acquire(lock)
 
 
-def block(call: _dtt.Call[T]) -> T:
+def block[T](call: _dtt.Call[T]) -> T:
     """Waits for a call of the engine. Ctrl-C cancels it."""
     try:
         block_done(call)

@@ -16,7 +16,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator
 from types import TracebackType
-from typing import TYPE_CHECKING, overload
+from typing import Unpack, overload
 
 from dtt import _closing, _green, _logging, _stats, _wait
 from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
@@ -35,9 +35,6 @@ from dtt._resuming import LoggedEvents
 from dtt._stats import DhtHealth, NodeStats
 from dtt._topic import BaseTopic, _Node, checked_cursor, message_id, parts, read_limit, write_limits
 from dtt._values import Value
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 __all__ = ["Node", "Topic"]
 

@@ -11,7 +11,7 @@ import os
 import pickle
 import traceback
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, cast
 
@@ -23,7 +23,7 @@ from dtt import _checks, _dtt, blocking
 
 #: The same in every process: tests that run side by side are named alike.
 ID = dtt.SecretKey(bytes(range(32))).id
-SENT_AT = datetime(2026, 1, 2, 3, 4, 5, 6000, timezone.utc)
+SENT_AT = datetime(2026, 1, 2, 3, 4, 5, 6000, UTC)
 
 
 @pytest.mark.parametrize(

@@ -244,7 +244,7 @@ class Watched:
         shell.stack.callback(self.recorder.close)
 
     @contextlib.contextmanager
-    def _stored_after(self, cursor: int) -> Generator[Iterator[dtt.Event], None, None]:
+    def _stored_after(self, cursor: int) -> Generator[Iterator[dtt.Event]]:
         with self.topic.stored_after(cursor) as entries:
             yield map(self._note, entries)
 

@@ -8,7 +8,7 @@ import os
 import subprocess
 import time
 from collections.abc import AsyncIterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -110,7 +110,7 @@ def test_a_topic_has_its_history_whichever_chats_are_open(testnet: dtt.Testnet, 
 
 def test_a_chat_leaves_out_only_earlier_lines_and_says_so() -> None:
     """Lines that are piped in at once come as replayed if the log is still catching up."""
-    me, ann, started = dtt.SecretKey.generate().id, dtt.SecretKey.generate().id, datetime.now(timezone.utc)
+    me, ann, started = dtt.SecretKey.generate().id, dtt.SecretKey.generate().id, datetime.now(UTC)
 
     async def stream() -> AsyncIterator[dtt.Event]:
         for number in range(-7, 5):

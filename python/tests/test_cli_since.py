@@ -8,7 +8,7 @@ import json
 import select
 import time
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -80,8 +80,8 @@ def test_a_time_is_local_without_a_zone(text: str, utc: str) -> None:
 
 
 def test_a_duration_counts_back_from_now() -> None:
-    before = datetime.now(timezone.utc)
-    assert before <= _since.parse("1h30m") + timedelta(minutes=90) <= datetime.now(timezone.utc)
+    before = datetime.now(UTC)
+    assert before <= _since.parse("1h30m") + timedelta(minutes=90) <= datetime.now(UTC)
 
 
 @pytest.mark.usefixtures("central_europe")
@@ -179,7 +179,7 @@ def test_trimmed_messages_are_missing_only_if_they_may_be_wanted(shell: Shell, t
         topic.broadcast(b"x" * 4000)
     topic.close()
 
-    since = datetime.now(timezone.utc).isoformat()
+    since = datetime.now(UTC).isoformat()
     assert shell.run("pub", "--log", tmp_path / "log", "--wait", "0", "-m", "new")[0] == 0
 
     arguments = ("--log", tmp_path / "log", "--count", "1", *PATIENT)
@@ -234,7 +234,7 @@ def test_a_date_means_the_start_of_a_day_whose_midnight_is_skipped_or_repeated(d
 def test_a_time_in_the_future_is_named_and_moves_no_cursor(shell: Shell, tmp_path: Path) -> None:
     shell.member(log=tmp_path / "keeper").broadcast(b"hidden")
     resume = ("--log", tmp_path / "inbox", "--resume")
-    meant = datetime.now(timezone.utc) - timedelta(minutes=10)
+    meant = datetime.now(UTC) - timedelta(minutes=10)
     typed = f"{meant:%Y-%m-%d %H:%M:%S}"
     shell.prefix = ["env", "TZ=EST5"]
 
@@ -248,7 +248,7 @@ def test_a_time_in_the_future_is_named_and_moves_no_cursor(shell: Shell, tmp_pat
 
 @needs_faketime
 def test_a_planned_start_saves_its_cursor_with_the_first_message(shell: Shell, tmp_path: Path) -> None:
-    begin = datetime.now(timezone.utc) - timedelta(minutes=1)
+    begin = datetime.now(UTC) - timedelta(minutes=1)
     planned = ("--log", tmp_path / "inbox", "--resume", "--since", f"{begin:%Y-%m-%dT%H:%M:%SZ}")
     topic = shell.member(log=tmp_path / "keeper")
     topic.broadcast(b"first")

@@ -39,5 +39,5 @@ def test_the_first_interpreter_may_import_the_native_half_again() -> None:
 
 
 def test_a_free_threaded_build_is_refused() -> None:
-    done = run_program("import sys\nsys.version = '3.14.0 free-threading build (main) [GCC 14]'\nimport dtt")
+    done = run_program("import sys\nsys.version = '3.15.0 free-threading build (main) [GCC 16]'\nimport dtt")
     assert "ImportError: dtt does not support free-threaded builds" in done.stderr

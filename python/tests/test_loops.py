@@ -32,7 +32,7 @@ async def _talk(testnet: dtt.Testnet, name: str, messages: int = 200) -> set[byt
 
         try:
             await asyncio.wait_for(listen(), PATIENCE)
-        except (TimeoutError, asyncio.TimeoutError):
+        except TimeoutError:
             missing = sorted({b"%d" % n for n in range(messages)} - heard, key=int)
             raise AssertionError(
                 f"{missing[:5]} of {len(missing)} missing; {others}; {a.stats()}; {b.stats()}"
@@ -100,16 +100,9 @@ def test_one_node_is_shared_by_several_loops(testnet: dtt.Testnet) -> None:
 
 def test_under_uvloop(testnet: dtt.Testnet) -> None:
     uvloop = pytest.importorskip("uvloop", reason="uvloop is installed by tools/test/python")
-    if sys.version_info >= (3, 11):
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-            heard = runner.run(_talk(testnet, "uvloop", 2000))
-            assert type(runner.get_loop()).__module__.startswith("uvloop")
-    else:
-        loop = uvloop.new_event_loop()
-        try:
-            heard = loop.run_until_complete(_talk(testnet, "uvloop", 2000))
-        finally:
-            loop.close()
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        heard = runner.run(_talk(testnet, "uvloop", 2000))
+        assert type(runner.get_loop()).__module__.startswith("uvloop")
     assert len(heard) == 2000
 
 

@@ -6,7 +6,7 @@ import asyncio
 import copy
 import pickle
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -18,7 +18,7 @@ from dtt import blocking
 
 def test_members_come_change_and_go(testnet: dtt.Testnet) -> None:
     async def main() -> None:
-        begin = datetime.now(timezone.utc)
+        begin = datetime.now(UTC)
         async with dtt.Node(testnet.node_config()) as one, dtt.Node(testnet.node_config()) as two:
             async with one.join("members", secret="s", nick="Ada") as hers:
                 seen: list[dtt.Event] = []
@@ -98,7 +98,7 @@ def test_what_a_member_may_say(testnet: dtt.Testnet) -> None:
 
 def test_members_and_their_events_are_values() -> None:
     key = dtt.SecretKey(bytes(range(32)))
-    member = dtt.Member(key.id, "Ada", b"idle", datetime(2026, 1, 2, tzinfo=timezone.utc))
+    member = dtt.Member(key.id, "Ada", b"idle", datetime(2026, 1, 2, tzinfo=UTC))
     for value in (member, dtt.MemberLeft(member), dtt.Request(key.id, b"?")):
         assert pickle.loads(pickle.dumps(value)) == copy.copy(value) == value
         assert hash(value) == hash(copy.deepcopy(value))
@@ -110,5 +110,5 @@ def test_members_and_their_events_are_values() -> None:
 def test_pydantic_writes_and_reads_members() -> None:
     pydantic = pytest.importorskip("pydantic", reason="pydantic is installed by tools/test/python")
     adapter = pydantic.TypeAdapter(list[dtt.Member])
-    members = [dtt.Member(dtt.SecretKey.generate().id, "Ada", b"idle", datetime(2026, 1, 2, tzinfo=timezone.utc))]
+    members = [dtt.Member(dtt.SecretKey.generate().id, "Ada", b"idle", datetime(2026, 1, 2, tzinfo=UTC))]
     assert adapter.validate_json(adapter.dump_json(members)) == members

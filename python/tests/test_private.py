@@ -6,7 +6,7 @@ import asyncio
 import copy
 import pickle
 from collections.abc import AsyncIterable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import PATIENCE, pair
@@ -41,8 +41,8 @@ def test_messages_have_an_author_a_number_and_a_time(testnet: dtt.Testnet) -> No
             ]
             for one in heard:
                 assert one.sent_at is not None
-                assert one.sent_at.tzinfo is timezone.utc
-                assert abs(datetime.now(timezone.utc) - one.sent_at) < timedelta(seconds=PATIENCE)
+                assert one.sent_at.tzinfo is UTC
+                assert abs(datetime.now(UTC) - one.sent_at) < timedelta(seconds=PATIENCE)
                 assert (one.delivered_from, one.signed, one.replayed) == (author, True, False)
             assert heard[0].session == heard[1].session
             assert heard[0].session is not None

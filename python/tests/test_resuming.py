@@ -34,7 +34,7 @@ class Program:
     log: Path
 
     @contextlib.contextmanager
-    def run(self, options: str | None = None) -> Generator[blocking.Topic, None, None]:
+    def run(self, options: str | None = None) -> Generator[blocking.Topic]:
         ticket = self.writer.ticket(addresses=True)
         with blocking.Node(self.config) as node, node.join(ticket, log=self.log, options=options) as topic:
             yield topic
@@ -46,7 +46,7 @@ class Program:
 
 
 @pytest.fixture
-def program(testnet: dtt.Testnet, tmp_path: Path) -> Generator[Program, None, None]:
+def program(testnet: dtt.Testnet, tmp_path: Path) -> Generator[Program]:
     with blocking.Node(testnet.node_config()) as node:
         made = Program(testnet.node_config(), node.join(dtt.Ticket.create()), tmp_path / "log")
         with made.run() as topic:

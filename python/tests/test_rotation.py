@@ -9,7 +9,7 @@ import hashlib
 import logging
 import threading
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from conftest import PATIENCE, eventually
@@ -170,7 +170,7 @@ def test_one_that_is_slow_holds_up_no_other_and_no_leaving(testnet: dtt.Testnet)
 def test_a_new_secret_from_a_certain_time_on(testnet: dtt.Testnet) -> None:
     schedules = [dtt.SecretSchedule() for _ in range(3)]
     minute, half_hour = 30 * 1_000_000, timedelta(minutes=30)
-    change = datetime.fromtimestamp(60 * minute, timezone.utc)
+    change = datetime.fromtimestamp(60 * minute, UTC)
     early = change - timedelta(seconds=1)
     begins = [schedules[0].change(early, "new"), schedules[1].change(early, b"new")]
     assert begins == [change, change]
@@ -192,9 +192,9 @@ def test_a_new_secret_from_a_certain_time_on(testnet: dtt.Testnet) -> None:
         blocking.Node(testnet.node_config()) as node,
         node.join("schedule", secret="s", rotation=schedule) as topic,
     ):
-        schedule.change(datetime.now(timezone.utc) + timedelta(hours=1), "new")
+        schedule.change(datetime.now(UTC) + timedelta(hours=1), "new")
         with pytest.raises(dtt.InvalidArgumentError):
-            schedule.change(datetime.now(timezone.utc) - half_hour, "late")
+            schedule.change(datetime.now(UTC) - half_hour, "late")
         assert not topic.closed
 
 

@@ -36,7 +36,7 @@ asyncio.run(main())
 @pytest.mark.wheel
 def test_the_wheel_runs_the_quick_start_in_an_empty_environment(tmp_path: Path) -> None:
     [wheel] = (ROOT / "target/python/wheels").glob("*.whl")
-    assert re.fullmatch(r"\w+-[^-]+-cp310-abi3-manylinux_\d+_\d+_\w+\.whl", wheel.name)
+    assert re.fullmatch(r"\w+-[^-]+-cp315-abi3-manylinux_\d+_\d+_\w+\.whl", wheel.name)
     assert wheel.stat().st_size <= 10 * 2**20
     names = set(zipfile.ZipFile(wheel).namelist())
     assert {"dtt/py.typed", "dtt/_dtt.pyi", "dtt/cli/__init__.py"} <= names
@@ -63,4 +63,4 @@ def test_the_wheel_runs_the_quick_start_in_an_empty_environment(tmp_path: Path) 
         [tmp_path / "venv/bin/dtt", "--version"], env=clean, capture_output=True, text=True, check=False
     )
     assert script.stdout.startswith("dtt "), script
-    assert sys.version_info >= (3, 10)
+    assert sys.version_info >= (3, 15)

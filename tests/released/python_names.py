@@ -18,7 +18,7 @@ def names() -> set[str]:
     def arguments(path: str, call: object) -> None:
         try:
             signature = inspect.signature(call)  # type: ignore[arg-type]
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return
         kinds = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
         found.update(

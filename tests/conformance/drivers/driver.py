@@ -10,7 +10,7 @@ import logging
 import signal
 import sys
 import threading
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import dtt
 from dtt._errors import BY_KIND
@@ -194,7 +194,7 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             topics[topic] = await nodes[node].create_topic()
         case ["join_with", topic, node, ticket, max_payload, timeout, start, secret]:
             schedule = dtt.SecretSchedule()
-            begins = schedule.change(datetime.fromtimestamp(int(start) / 1000, timezone.utc), secret)
+            begins = schedule.change(datetime.fromtimestamp(int(start) / 1000, UTC), secret)
             topics[topic] = await nodes[node].join(
                 dtt.Ticket(ticket),
                 options=f"delivery.max_payload={max_payload}",

@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import dtt
@@ -85,7 +85,7 @@ def leave(terminals: list[int]) -> None:
 
 
 async def _chat(options: argparse.Namespace) -> int:
-    started = datetime.now(timezone.utc)
+    started = datetime.now(UTC)
     name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
     config = _configs.node(options, topic=name)
@@ -213,7 +213,7 @@ async def _talk(
                 show(("ansicyan", f"{nick}: "), ("", line))
                 if not topic.is_joined:
                     show(("ansiyellow", NOBODY_HEARS))
-        except (EOFError, KeyboardInterrupt):
+        except EOFError, KeyboardInterrupt:
             return
         finally:
             listening.cancel()

@@ -21,7 +21,7 @@ def who(nick: str, member: dtt.NodeId | None) -> str:
 
 
 @contextlib.contextmanager
-def announcing(topic: dtt.Topic, show: Callable[[str], None]) -> Generator[None, None, None]:
+def announcing(topic: dtt.Topic, show: Callable[[str], None]) -> Generator[None]:
     """Shows a line for each change meanwhile."""
     task = asyncio.create_task(_announce(topic, show))
     try:

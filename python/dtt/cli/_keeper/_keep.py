@@ -59,7 +59,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 @contextlib.contextmanager
-def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[Keeper, None, None]:
+def running(options: argparse.Namespace, admins: set[dtt.NodeId]) -> Generator[Keeper]:
     """A keeper in the folder of ``--dir``, in no topic yet. A signal unwinds the block."""
     folder = Path(options.dir)
     _session.exit_on_signals(is_service=True)

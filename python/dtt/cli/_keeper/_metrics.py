@@ -50,9 +50,7 @@ Topics = Callable[[], Sequence[Kept]]
 
 
 @contextlib.contextmanager
-def serving(
-    address: tuple[str, int], node: blocking.Node, topics: Topics, has_page: bool
-) -> Generator[str, None, None]:
+def serving(address: tuple[str, int], node: blocking.Node, topics: Topics, has_page: bool) -> Generator[str]:
     """Serves in threads of its own. Gives the server's URL."""
     try:
         server = _Server(address, node, topics, has_page)

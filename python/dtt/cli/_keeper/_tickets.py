@@ -66,7 +66,7 @@ class TicketFiles:
     def _list(self, given: Path) -> list[Path]:
         try:
             self._listings[given] = [given / name for name in sorted(os.listdir(given)) if not name.startswith(".")]
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return [given]
         except OSError:
             # A folder that cannot be listed has not lost its files.

@@ -73,7 +73,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 @contextlib.contextmanager
-def _bridging(site: Site, on_failure: Callable[[Exception], None]) -> Generator[Broker, None, None]:
+def _bridging(site: Site, on_failure: Callable[[Exception], None]) -> Generator[Broker]:
     outbound = Outbound(site)
     broker = Broker(site, outbound.put)
     progress = Progress(site)

@@ -39,7 +39,7 @@ class Link:
 
 
 @contextlib.contextmanager
-def connect(site: Site, on_packet: OnPacket, announce: Callable[[Connection], None]) -> Generator[Link, None, None]:
+def connect(site: Site, on_packet: OnPacket, announce: Callable[[Connection], None]) -> Generator[Link]:
     """``announce`` gets the session before the fetch. Raises Disconnected, or Failed if the broker refuses."""
     _renew_certificate(site)
     with contextlib.closing(Connection(site.settings, site.client_id, on_packet)) as session:

@@ -119,7 +119,7 @@ def _header(line: bytes) -> dict[str, Any]:
     try:
         header: dict[str, Any] = json.loads(line.decode())
         version = header["mqtt"]
-    except (ValueError, RecursionError, TypeError, KeyError):
+    except ValueError, RecursionError, TypeError, KeyError:
         raise ValueError('its first line is not a JSON object with the field "mqtt"') from None
 
     if type(version) is not int or version != VERSION:
@@ -137,7 +137,7 @@ def _flag(header: dict[str, Any], key: str) -> bool:
 def _binary(text: Any) -> str:
     try:
         data = base64.b64decode(text, validate=True)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise ValueError("correlation_data is not Base64") from None
 
     if len(data) > names.MAX_BYTES:

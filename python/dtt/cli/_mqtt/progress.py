@@ -169,7 +169,7 @@ def decode_record(content: bytes) -> tuple[int, dict[str, Position]]:
         for author, (sent_at, session, number) in record["authors"].items():
             positions[author] = Position(float(sent_at), int(session), int(number))
         return int(record["serial"]), positions
-    except (TypeError, KeyError, AttributeError, OverflowError, RecursionError):
+    except TypeError, KeyError, AttributeError, OverflowError, RecursionError:
         raise ValueError("its fields are not those of a record") from None
 
 

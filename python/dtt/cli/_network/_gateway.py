@@ -10,7 +10,6 @@ import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 import dtt
 from dtt import _dtt, _wait
@@ -37,7 +36,6 @@ HEADERS = {
 }
 
 
-T = TypeVar("T")
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 #: A key and a salt.
 Slot = tuple[bytes, bytes]
@@ -133,7 +131,7 @@ class Gateway:
             raise web.HTTPGatewayTimeout(text=str(error)) from None
         except dtt.DttError as error:
             raise web.HTTPBadGateway(text=str(error)) from None
-        except asyncio.TimeoutError:
+        except TimeoutError:
             raise web.HTTPRequestTimeout(text=f"the body has not come within {BODY_TIMEOUT} s") from None
 
     async def _pass_on(self, request: web.Request) -> bytes:
@@ -152,7 +150,7 @@ class Gateway:
         self._lookups.stored((key, salt))
         return b""
 
-    async def _ask(self, begin: Callable[[], _dtt.Call[T]]) -> T:
+    async def _ask[T](self, begin: Callable[[], _dtt.Call[T]]) -> T:
         if self._open.locked():
             raise web.HTTPServiceUnavailable(text=f"{MAX_OPEN} requests wait for the DHT, which is the limit")
         async with self._open:

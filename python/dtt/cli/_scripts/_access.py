@@ -10,7 +10,7 @@ import time
 import unicodedata
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import dtt
@@ -310,7 +310,7 @@ def _change(
     for done in range(0, len(keys), step):
         try:
             patiently(functools.partial(change, keys[done : done + step]), wait)
-        except (dtt.DttError, OSError, Failed):
+        except dtt.DttError, OSError, Failed:
             if done:
                 console.tell(f"{done} of {len(keys)} keys are done, up to {keys[done - 1]}; repeat the command")
             raise
@@ -332,7 +332,7 @@ def _list(access: dtt.AccessList, with_names: bool, as_json: bool, console: Cons
 
 
 def _list_invitations(invitations: list[dtt.OpenInvitation], as_json: bool, console: Console) -> None:
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     for one in invitations:
         expires = (now + timedelta(seconds=one.expires_in)).isoformat(timespec="seconds")
         fields = {

@@ -135,7 +135,7 @@ def _report_unreadable(target: Path, log: Path, pages: int) -> None:
 @contextlib.contextmanager
 def _opened(
     ticket: dtt.Ticket, path: Path, is_named: bool
-) -> Generator[tuple[blocking.Topic, Callable[[], LogCheck], int], None, None]:
+) -> Generator[tuple[blocking.Topic, Callable[[], LogCheck], int]]:
     """The topic in a temporary copy of the log, a function that checks that copy, and the number of unreadable pages."""
     earlier = [] if is_named else list(_chat_log.unmigrated(path.parent))
     if not path.is_file() and not earlier:
@@ -169,7 +169,7 @@ def _opened(
 
 
 @contextlib.contextmanager
-def _without_warnings() -> Generator[None, None, None]:
+def _without_warnings() -> Generator[None]:
     """The engine's warnings would name the temporary copy. The check reports the same. ``-v`` shows them."""
     logger = logging.getLogger("dtt")
     level = logger.level

@@ -117,7 +117,7 @@ class _Program:
         raise dtt.RefusedError(f"the command {problem}")
 
     @contextlib.contextmanager
-    def _started(self, author: dtt.NodeId) -> Generator[tuple[subprocess.Popen[bytes], int, int], None, None]:
+    def _started(self, author: dtt.NodeId) -> Generator[tuple[subprocess.Popen[bytes], int, int]]:
         """The process, and both ends of the pipe of its output, which the caller closes."""
         environment = {**os.environ, "DTT_AUTHOR": str(author)}
         with self._lock, contextlib.ExitStack() as on_error:

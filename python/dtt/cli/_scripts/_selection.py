@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import dataclasses
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import dtt
 from dtt import blocking
@@ -21,7 +21,7 @@ MAX_COUNT = 2**32 - 1
 
 def history_since(since: datetime) -> int | timedelta:
     """The history that a node without a log needs for ``--since``."""
-    age = max(datetime.now(timezone.utc) - since, timedelta(0)) + CLOCK_MARGIN
+    age = max(datetime.now(UTC) - since, timedelta(0)) + CLOCK_MARGIN
     return age if age <= MAX_AGE else MAX_COUNT
 
 

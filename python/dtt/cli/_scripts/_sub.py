@@ -11,7 +11,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import dtt
 from dtt import blocking
@@ -133,7 +133,7 @@ class _OwnMessages:
                     author=sent.author,
                     session=sent.session,
                     number=sent.number,
-                    sent_at=datetime.now(timezone.utc),
+                    sent_at=datetime.now(UTC),
                     signed=self._is_signed,
                 )
             )

@@ -9,14 +9,11 @@ import ipaddress
 import os
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Unpack
 
 import dtt
 from dtt import _dtt
 from dtt.cli._shared import _files, _key_file, _notices, _offline, _options, _state
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 #: A chat begins with this many earlier messages, unless --history or $DTT_CONFIG says otherwise.
 HISTORY = 20

@@ -27,7 +27,7 @@ class _Handler(logging.Handler):
 
 
 @contextlib.contextmanager
-def printing(verbosity: int) -> Generator[None, None, None]:
+def printing(verbosity: int) -> Generator[None]:
     if not verbosity:
         yield
         return

@@ -106,7 +106,7 @@ def replace(path: Path, content: bytes, mode: int) -> None:
 
 
 @contextlib.contextmanager
-def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path, None, None]:
+def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path]:
     unfinished = path.with_name(f".dtt-{os.urandom(16).hex()}")
     try:
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:

@@ -8,7 +8,7 @@ import os
 import time
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
-from typing import Any, ClassVar, Protocol, TypeVar
+from typing import Any, ClassVar, Protocol
 
 import dtt
 from dtt import _dtt, _wait, blocking
@@ -17,8 +17,6 @@ from dtt._node import BaseNode
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, Failed
 from dtt.cli._shared._health import Echo
-
-T = TypeVar("T")
 
 #: The modules that define jobs.
 MODULES = ("_access", "_members", "_pub", "_request", "_values")
@@ -125,7 +123,7 @@ class Job:
 
 
 @contextlib.contextmanager
-def reporting_removal(topic: blocking.Topic) -> Generator[None, None, None]:
+def reporting_removal(topic: blocking.Topic) -> Generator[None]:
     """A removal closes the topic, which must not pass for a normal end."""
     try:
         yield
@@ -134,7 +132,7 @@ def reporting_removal(topic: blocking.Topic) -> Generator[None, None, None]:
             topic.access()
 
 
-def attempts(seconds: float, max_pause: float = 1.0) -> Generator[None, None, None]:
+def attempts(seconds: float, max_pause: float = 1.0) -> Generator[None]:
     """Yields at once, and then after growing pauses until the time is over."""
     deadline, pause = time.monotonic() + seconds, 0.02
     yield
@@ -144,7 +142,7 @@ def attempts(seconds: float, max_pause: float = 1.0) -> Generator[None, None, No
         yield
 
 
-def patiently(call: Callable[[], T], wait: float) -> T:
+def patiently[T](call: Callable[[], T], wait: float) -> T:
     """Repeats a call while a managed topic's owner cannot be reached. Such a call has changed nothing."""
     problem = None
     for _ in attempts(wait):

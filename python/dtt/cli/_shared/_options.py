@@ -238,7 +238,7 @@ def _holds_ticket(name: str) -> bool:
         if not os.path.isfile(path) or os.path.getsize(path) > MAX_TICKET_FILE:
             return False
         _parse_ticket(_text(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 
@@ -409,7 +409,7 @@ def add_key(parser: argparse.ArgumentParser, required: bool = False) -> None:
 
 
 @contextlib.contextmanager
-def naming(option: str, path: str) -> Generator[None, None, None]:
+def naming(option: str, path: str) -> Generator[None]:
     """Adds the file and its option to an error."""
     where = f"{option} {_files.shown(path)}"
     try:

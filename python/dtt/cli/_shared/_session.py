@@ -10,7 +10,7 @@ import math
 import os
 import threading
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Any
+from typing import Any, Unpack
 
 import dtt
 from dtt import blocking
@@ -32,9 +32,6 @@ from dtt.cli._shared._control.record import Busy, Subject
 from dtt.cli._shared._control.server import Holder
 from dtt.cli._shared._health import Served
 from dtt.cli._shared._job import Host, Job, patiently, reporting_removal
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 
 def access(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
@@ -140,7 +137,7 @@ class Target:
     @contextlib.contextmanager
     def hold(
         self, **options: Unpack[dtt.JoinOptions]
-    ) -> Generator[tuple[blocking.Topic, Callable[[_health.Echo | None], None]], None, None]:
+    ) -> Generator[tuple[blocking.Topic, Callable[[_health.Echo | None], None]]]:
         """Joins the topic for a command that keeps running. Later commands can use it once the function was called."""
         with self._open(self._claimed(is_lasting=True), False, options) as (host, share):
             with warning_unless_listed(host.topic, host.node.id):
@@ -182,7 +179,7 @@ class Target:
             return job.run(outbox, console)
 
     @contextlib.contextmanager
-    def _host(self, job: Job, is_lasting: bool, waits: bool = False) -> Generator[Host, None, None]:
+    def _host(self, job: Job, is_lasting: bool, waits: bool = False) -> Generator[Host]:
         """A node of this process. If another one holds the key, this raises Busy, or ``waits`` for the key."""
         holder = Holder(self._options.command, is_lasting)
         if self._subject is not None:
@@ -204,7 +201,7 @@ class Target:
     @contextlib.contextmanager
     def _open(
         self, holder: Holder, may_leave: bool, options: dtt.JoinOptions
-    ) -> Generator[tuple[Host, Callable[[_health.Echo | None], None]], None, None]:
+    ) -> Generator[tuple[Host, Callable[[_health.Echo | None], None]]]:
         with contextlib.closing(holder), _nodes.BlockingNode(self.config) as node, holder.serving():
             topic = self._join(node, {"log": self.log, **options})
             log = None if topic.protocol == "v1" else self.log
@@ -245,7 +242,7 @@ def claim_key(options: argparse.Namespace, config: dtt.NodeConfig, is_lasting: b
 
 
 @contextlib.contextmanager
-def warning_unless_listed(topic: blocking.Topic | dtt.Topic, key: dtt.NodeId) -> Generator[None, None, None]:
+def warning_unless_listed(topic: blocking.Topic | dtt.Topic, key: dtt.NodeId) -> Generator[None]:
     """To a key that is not on the list, a managed topic only looks quiet."""
 
     def warn() -> None:

@@ -33,7 +33,7 @@ class Handler:
             signal.signal(one, self._handle)
 
     @contextlib.contextmanager
-    def deferred(self) -> Generator[None, None, None]:
+    def deferred(self) -> Generator[None]:
         """Lets a block finish before a signal ends the command."""
         self._is_deferring = True
         try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from dtt import _dtt
 
@@ -21,12 +21,12 @@ AMBIGUOUS = re.compile(r"\d+|\d\d?:\d\d.*|\d\d?[-/.]\d\d?([-/.]\d*)?([ T]\d.*)?"
 #: By ISO 8601, the end of `2027-01-31 08-15` is a zone, but people mean minutes.
 HYPHEN_FOR_COLON = re.compile(r"[\d-]+ \d\d-\d\d")
 FORMS = "a duration such as 2h, or a time such as '2027-01-31 08:00'"
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def ago(seconds: float) -> datetime:
     """No ``sent_at`` is before the epoch, so a longer duration ends there."""
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return EPOCH if seconds >= now.timestamp() else now - timedelta(seconds=seconds)
 
 
@@ -50,7 +50,7 @@ def parse(text: str) -> datetime:
 
 def future_warning(since: datetime) -> str | None:
     """None unless the time lies in the future. The usual cause is a time in UTC that was typed without its zone."""
-    now = datetime.now(timezone.utc).replace(microsecond=0)
+    now = datetime.now(UTC).replace(microsecond=0)
     if since - now < timedelta(seconds=1):
         return None
 
@@ -61,7 +61,7 @@ def future_warning(since: datetime) -> str | None:
 
     # The last hours of the year 9999 have no time in UTC.
     with contextlib.suppress(OverflowError):
-        warning += f", at {since.astimezone(timezone.utc):%Y-%m-%d %H:%M:%S} UTC"
+        warning += f", at {since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     return f"{warning}; it is {now:%Y-%m-%d %H:%M:%S} UTC now; if the time is meant as UTC, write '{written}Z'"
 
 
@@ -71,7 +71,7 @@ def _time_of(match: re.Match[str]) -> datetime:
 
     if match["hour"] is None:
         # If midnight is repeated, this is the first one. If it is skipped, this is the time at which the day begins.
-        return datetime.fromtimestamp(datetime.fromisoformat(written).timestamp(), timezone.utc).astimezone()
+        return datetime.fromtimestamp(datetime.fromisoformat(written).timestamp(), UTC).astimezone()
 
     zone = match["zone"]
     if zone is None:

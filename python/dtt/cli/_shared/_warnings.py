@@ -17,7 +17,7 @@ _REMOVED = "this node was removed from the topic"
 
 
 @contextlib.contextmanager
-def explaining(options: argparse.Namespace) -> Generator[None, None, None]:
+def explaining(options: argparse.Namespace) -> Generator[None]:
     is_told = False
 
     def explain(record: logging.LogRecord) -> bool:

@@ -58,7 +58,7 @@ def decode(content: bytes) -> tuple[Table, int]:
 def _fields(line: str) -> list[object]:
     try:
         return list(json.loads(line))
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         return []
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import argparse
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from dtt.cli._keeper._contacts.table import Members, Row
@@ -74,4 +74,4 @@ def _as_json(row: Row) -> dict[str, object]:
 
 
 def _iso(time: int | None) -> str | None:
-    return None if time is None else datetime.fromtimestamp(time, timezone.utc).isoformat()
+    return None if time is None else datetime.fromtimestamp(time, UTC).isoformat()

@@ -6,15 +6,13 @@ import contextlib
 import math
 import time
 from collections.abc import Callable, Generator
-from typing import Any, TypeVar
+from typing import Any
 
 from dtt.cli._shared import _files, _job, _notices
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._control import record, wire
 from dtt.cli._shared._control.record import Busy, Contact, Subject, Unreachable
 from dtt.cli._shared._exit import Failed
-
-T = TypeVar("T")
 
 #: How long a holder may be without a socket while it starts or ends, in seconds.
 UNREACHABLE_TIMEOUT = 10
@@ -36,7 +34,7 @@ class Connection:
             try:
                 self._channel = self._open(address)
                 return
-            except (TimeoutError, BlockingIOError):
+            except TimeoutError, BlockingIOError:
                 raise self._silent() from None
             except (OSError, EOFError) as error:
                 problems.append(f"{_files.shown(address)}: {getattr(error, 'strerror', None) or error}")
@@ -99,14 +97,14 @@ class Connection:
                     raise self._lost("cannot be understood")
 
     @contextlib.contextmanager
-    def _watching(self) -> Generator[None, None, None]:
+    def _watching(self) -> Generator[None]:
         try:
             yield
-        except (TimeoutError, BlockingIOError):
+        except TimeoutError, BlockingIOError:
             raise self._silent() from None
         except wire.Malformed:
             raise self._lost("cannot be understood") from None
-        except (OSError, EOFError):
+        except OSError, EOFError:
             if self._has_begun:
                 raise self._lost("has ended") from None
             raise Unreachable(f"{self._who} has closed the connection") from None
@@ -124,7 +122,7 @@ def connect(subject: Subject) -> Connection | None:
     return None if contact is None else Connection(contact, subject.kind)
 
 
-def retrying(attempt: Callable[[], T], limit: float = math.inf) -> T:
+def retrying[T](attempt: Callable[[], T], limit: float = math.inf) -> T:
     """Repeats an attempt while it raises Busy, for up to ``limit`` seconds."""
     began = reached_at = time.monotonic()
     problem, is_told = None, limit != math.inf

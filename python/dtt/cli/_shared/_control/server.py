@@ -96,7 +96,7 @@ class Holder:
         self.topics, self.node, self._stage = topics, node, Stage.SERVING
 
     @contextlib.contextmanager
-    def serving(self) -> Generator[None, None, None]:
+    def serving(self) -> Generator[None]:
         """Surrounds the holder's own work. Afterward, the jobs that have begun finish, unless a signal ends the holder."""
         try:
             yield
@@ -208,7 +208,7 @@ class Holder:
                 served = self._choose(subject, ticket, log)
                 try:
                     job = _job.Job.KINDS[kind](**fields)
-                except (KeyError, TypeError):
+                except KeyError, TypeError:
                     raise OSError(self._other_version()) from None
                 return self._run(session, node, served, ticket, job)
             case _:
@@ -315,7 +315,7 @@ class _Session:
         self.send("check_reader", [])
 
     @contextlib.contextmanager
-    def file(self) -> Generator[str, None, None]:
+    def file(self) -> Generator[str]:
         """A file that the later command has made."""
         self.send("file", None)
         with contextlib.ExitStack() as stack:
@@ -339,7 +339,7 @@ class _Session:
         self._heartbeat.join()
 
     @contextlib.contextmanager
-    def _waiting(self) -> Generator[None, None, None]:
+    def _waiting(self) -> Generator[None]:
         self._waiting_since = time.monotonic()
         try:
             yield

@@ -44,7 +44,7 @@ def encode(message: object) -> bytes:
 def decode(frame: bytes) -> Any:
     try:
         return json.loads(frame, object_hook=_untagged)
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         # The reason might quote a ticket.
         raise Malformed("a message of the control socket is malformed") from None
 
@@ -62,7 +62,7 @@ def _untagged(fields: dict[str, Any]) -> object:
 
 
 @contextlib.contextmanager
-def short_path(path: str) -> Generator[str, None, None]:
+def short_path(path: str) -> Generator[str]:
     """A path that a socket can have. On Linux, a descriptor stands for a folder with a long name."""
     if sys.platform == "linux" and len(os.fsencode(path)) > MAX_PATH:
         folder = os.open(os.path.dirname(path), os.O_PATH)
@@ -99,7 +99,7 @@ class Channel:
         try:
             for step in steps if is_holder else reversed(steps):
                 step(cast("Any", self), secret.encode())
-        except (AuthenticationError, AssertionError):
+        except AuthenticationError, AssertionError:
             raise ConnectionRefusedError("the other end does not know the record's secret") from None
 
     def send_bytes(self, frame: bytes) -> None:
@@ -127,7 +127,7 @@ class Channel:
                 socket.send_fds(stream, [b"\0"], [file.fileno()])
 
     @contextlib.contextmanager
-    def receive_file(self) -> Generator[str, None, None]:
+    def receive_file(self) -> Generator[str]:
         """A path by which this process can open the file of :meth:`send_file`."""
         if sys.platform == "win32":
             yield self.receive()[0]
