@@ -160,7 +160,7 @@ class Arguments:
 
     def _key_in_version_1(self, topic_id: TopicId) -> Hashable:
         secret = self._secret.encode() if isinstance(self._secret, str) else self._secret
-        return (topic_id, secret, self.rotation)
+        return (topic_id, bytes(secret) if isinstance(secret, (bytearray, memoryview)) else secret, self.rotation)
 
     def joined(self, topic: _dtt.Topic) -> _dtt.Topic:
         """The program's handler answers the requests from now on."""

@@ -10,15 +10,12 @@ import os
 import re
 from collections.abc import Callable, Generator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import dtt
 from dtt import _dtt
 from dtt._checks import seconds
 from dtt.cli._shared import _files, _help, _notices, _system
-
-if TYPE_CHECKING:
-    pass
 
 #: The libraries that draw. The commands also work without them.
 EXTRA = "the package with the extra [cli], or rich and prompt_toolkit,"
@@ -33,8 +30,8 @@ class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         super().error(_files.without_secrets(message))
 
-    def format_help(self) -> str:
-        return _help.overview() if self.prog == "dtt" else super().format_help()
+    def format_help(self, formatter: argparse.HelpFormatter | None = None) -> str:
+        return _help.overview() if self.prog == "dtt" else super().format_help(formatter)
 
     def _parse_optional(self, arg_string: str) -> Any:
         """A text with a space is no option, but argparse would take ``-m "-very cold"`` for ``-v``."""
