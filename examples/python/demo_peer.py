@@ -23,7 +23,7 @@ async def greet(topic: dtt.Topic, name: str, now: asyncio.Event) -> None:
     while True:
         await topic.broadcast(f"{name} {number}".encode())
         number += 1
-        with contextlib.suppress(asyncio.TimeoutError):
+        with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(now.wait(), 0.5)
             now.clear()
 

@@ -36,9 +36,9 @@ class NoAnswerError(Exception):
 def _service(command: list[str], **environment: str) -> Iterator[str]:
     """Runs a program that ends with its input, and gives its first line. Its own process group lets it survive Ctrl-C."""
     pipe = subprocess.PIPE
-    # A new session would escape `nice`, since Linux shares the processor among sessions first. Python 3.10 lacks `process_group`.
+    # A new session would escape `nice`, since Linux shares the processor among sessions first.
     with subprocess.Popen(
-        command, stdin=pipe, stdout=pipe, text=True, env=os.environ | environment, preexec_fn=os.setpgrp
+        command, stdin=pipe, stdout=pipe, text=True, env=os.environ | environment, process_group=0
     ) as process:
         assert process.stdout is not None
         line = process.stdout.readline()

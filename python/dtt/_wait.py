@@ -320,7 +320,7 @@ def block[T](call: _dtt.Call[T]) -> T:
         raise
 
 
-def end(has_failed: bool = False) -> None:
+def end() -> None:
     """Closes all nodes and ends the threads of this package before the interpreter ends."""
     if _stage is not _Stage.RUNNING or is_forked():
         return
@@ -328,7 +328,7 @@ def end(has_failed: bool = False) -> None:
     threading.excepthook = functools.partial(_report_unless_closed, threading.excepthook)
     _parking.acquire()
     try:
-        _close_nodes(has_failed or _closing.has_program_failed())
+        _close_nodes(_closing.has_program_failed())
     finally:
         _end_threads()
 
@@ -409,18 +409,9 @@ def _end_with_multiprocessing_worker() -> None:
     if multiprocessing.get_start_method(allow_none=True) != "spawn":
         from multiprocessing.util import Finalize
 
-        Finalize(None, _end_worker, exitpriority=-sys.maxsize)
+        # Finalizers run after the worker's other threads have ended, which may still use the nodes.
+        Finalize(None, end, exitpriority=-sys.maxsize)
         _has_finalizer.set()
-
-
-def _end_worker() -> None:
-    """Closes the nodes after the worker's other threads, which may still use them."""
-    if not threading.main_thread().is_alive():
-        end()
-        return
-
-    # Before Python 3.13, the worker has yet to print its exception, and then joins its threads.
-    after_threads(functools.partial(end, _closing.is_failure(sys.exc_info()[1])))
 
 
 def after_threads(then: Callable[[], None]) -> None:

@@ -32,7 +32,7 @@ async def _send(topic: dtt.Topic, to: dtt.Topic, random_: random.Random) -> None
 
 async def _next_limited(events: dtt.Events, random_: random.Random) -> dtt.Event | None:
     """With `wait_for`, whose limit is over in the middle of everything."""
-    with contextlib.suppress(asyncio.TimeoutError):
+    with contextlib.suppress(TimeoutError):
         return await asyncio.wait_for(anext(events), random_.random() * 0.001)
     return None
 

@@ -50,14 +50,6 @@ class Parser(argparse.ArgumentParser):
         options.program = args[place + 1 :]
         return options, others
 
-    def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
-        """Before Python 3.13, argparse drops "--" even from ``--message=--``, and gives the option an empty list."""
-        if action.option_strings and action.nargs is None and arg_strings == ["--"]:
-            value = self._get_value(action, "--")
-            self._check_value(action, value)
-            return value
-        return super()._get_values(action, arg_strings)
-
     def _parse_words(self, args: Any, namespace: Any) -> Any:
         """argparse takes only the first run of positional arguments, but options may stand between them."""
         place = args.index("--") if "--" in args else len(args)

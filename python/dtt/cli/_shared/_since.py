@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from dtt import _dtt
 
-#: Before Python 3.11, ``fromisoformat`` takes neither ``Z`` nor the output of ``date -Ins``.
+#: Unlike ``fromisoformat``, it takes the zone ``UTC``, and tells a date from its midnight and an invalid time from a duration.
 ISO_TIME = re.compile(
     r"(?P<year>\d{4})(?P<hyphen>-?)(?P<month>\d\d)(?P=hyphen)(?P<day>\d\d)"
     r"(?:[T ](?P<hour>\d\d)(?::?(?P<minute>\d\d)(?::?(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)?)?"
