@@ -239,14 +239,19 @@ def content(name: str, payload: bytes = b"x", **fields: object) -> bytes:
     return json.dumps({"mqtt": 1, "topic": name, **fields}, separators=(",", ":")).encode() + b"\n" + payload
 
 
-def wait_for_repairs(member: blocking.Topic, site: Site) -> None:
-    """Returns when the site has made the repairs that were due. Only a repair delivers a value without a message."""
-    listener = site.listen()
+def wait_for_repairs(member: blocking.Topic, *sites: Site) -> None:
+    """Returns when the sites have made the repairs that were due. Only a repair delivers a value without a message.
+
+    The probe reaches every site that takes its name, and one that is not given here may still retain it afterward.
+    """
+    listeners = [site.listen() for site in sites]
     member.set("~probe", content("~probe", retain=True))
-    listener.wait_for("~probe x")
+    for listener in listeners:
+        listener.wait_for("~probe x")
     member.set("~probe", content("~probe", b"", retain=True))
-    eventually(lambda: "~probe " in listener.lines(), "the next round of repairs ends")
-    listener.kill()
+    eventually(lambda: all("~probe " in listener.lines() for listener in listeners), "the next round of repairs ends")
+    for listener in listeners:
+        listener.kill()
 
 
 def wait_for_state(listener: Process, name: str, state: str) -> None:

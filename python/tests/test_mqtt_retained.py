@@ -182,12 +182,12 @@ def test_an_emptied_broker_gets_only_the_messages_of_other_sites(sites: Sites, i
     if is_bridge_stopped:
         start(cabin)
     cabin.wait_until_retained({"mode": "eco"})
-    wait_for_repairs(member, cabin)
+    wait_for_repairs(member, cabin, home)
     assert cabin.retained() == {"mode": "eco"}
 
     # A device that has survived says the same as before.
     cabin.retain("pump/LWT", "Online")
-    wait_for_repairs(member, cabin)
+    wait_for_repairs(member, cabin, home)
     assert cabin.retained() == home.retained() == {"pump/LWT": "Online", "mode": "eco"}
 
 
