@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What members ask of DHT nodes that block and drop as libtorrent does, each with an address of its own on loopback.
 
-usage: dht_guest.py SCENARIO     (as root, with the package libtorrent)
+usage: dht_guest.py SCENARIO     (as root)
 
 SCENARIO is one of
   first       one process opens one topic for 3 s, and nobody else is there
@@ -15,7 +15,8 @@ SCENARIO is one of
 It prints the packets to DHT nodes, to how many addresses they went, how many one node got in 10 s, the worst second, and how many
 nodes block the address: nodes that got 50 packets in 10 s, as libtorrent counts.
 
-DHT_NODES is the number of nodes. DTT_PYTHON runs the members: it needs the package dtt, which PYTHONPATH may name.
+DHT_NODES is the number of nodes. DTT_PYTHON runs them: it needs the package libtorrent.
+This script's own interpreter runs the members: it needs the package dtt, which PYTHONPATH may name.
 DTT_CONFIG sets options, such as protocol=v1.
 """
 
@@ -120,8 +121,7 @@ async def member(topics: int, seconds: float, name: str, address: str) -> None:
 
 
 def start(topics: int, seconds: float, name: str, address: str = "127.0.0.9") -> subprocess.Popen[str]:
-    python = os.environ.get("DTT_PYTHON", sys.executable)
-    arguments = [python, __file__, "member", str(topics), str(seconds), name, address]
+    arguments = [sys.executable, __file__, "member", str(topics), str(seconds), name, address]
     return subprocess.Popen(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 
@@ -175,7 +175,7 @@ def main() -> None:
     scenario, number = sys.argv[1], int(sys.argv[2]) if len(sys.argv) > 2 else 1
     script = Path(__file__).with_name("libtorrent_dht.py")
     dht = subprocess.Popen(
-        [sys.executable, str(script), "--limits", str(NODES), PREFIX],
+        [os.environ.get("DTT_PYTHON", sys.executable), str(script), "--limits", str(NODES), PREFIX],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
