@@ -94,7 +94,7 @@ def test_one_that_raises_is_reported_and_closes_its_topic_only(
     with caplog.at_level(logging.ERROR, "dtt"):
         asyncio.run(main())
     [record] = [record for record in caplog.records if record.levelno == logging.ERROR and record.name == "dtt"]
-    assert record.exc_info is not None
+    assert record.exc_info
     assert str(record.exc_info[1]) == "no seed today"
 
 
