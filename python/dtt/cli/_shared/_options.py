@@ -10,15 +10,12 @@ import os
 import re
 from collections.abc import Callable, Generator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import dtt
 from dtt import _dtt
 from dtt._checks import seconds
 from dtt.cli._shared import _files, _help, _notices, _system
-
-if TYPE_CHECKING:
-    pass
 
 #: The libraries that draw. The commands also work without them.
 EXTRA = "the package with the extra [cli], or rich and prompt_toolkit,"
@@ -33,8 +30,8 @@ class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         super().error(_files.without_secrets(message))
 
-    def format_help(self) -> str:
-        return _help.overview() if self.prog == "dtt" else super().format_help()
+    def format_help(self, formatter: argparse.HelpFormatter | None = None) -> str:
+        return _help.overview() if self.prog == "dtt" else super().format_help(formatter)
 
     def _parse_optional(self, arg_string: str) -> Any:
         """A text with a space is no option, but argparse would take ``-m "-very cold"`` for ``-v``."""
@@ -52,14 +49,6 @@ class Parser(argparse.ArgumentParser):
         options, others = super().parse_known_args(args[:place], namespace)
         options.program = args[place + 1 :]
         return options, others
-
-    def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
-        """Before Python 3.13, argparse drops "--" even from ``--message=--``, and gives the option an empty list."""
-        if action.option_strings and action.nargs is None and arg_strings == ["--"]:
-            value = self._get_value(action, "--")
-            self._check_value(action, value)
-            return value
-        return super()._get_values(action, arg_strings)
 
     def _parse_words(self, args: Any, namespace: Any) -> Any:
         """argparse takes only the first run of positional arguments, but options may stand between them."""
@@ -238,7 +227,7 @@ def _holds_ticket(name: str) -> bool:
         if not os.path.isfile(path) or os.path.getsize(path) > MAX_TICKET_FILE:
             return False
         _parse_ticket(_text(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 
@@ -409,7 +398,7 @@ def add_key(parser: argparse.ArgumentParser, required: bool = False) -> None:
 
 
 @contextlib.contextmanager
-def naming(option: str, path: str) -> Generator[None, None, None]:
+def naming(option: str, path: str) -> Generator[None]:
     """Adds the file and its option to an error."""
     where = f"{option} {_files.shown(path)}"
     try:
