@@ -9,5 +9,7 @@ Checks:
   # It demands the functions of C11's Annex K, which glibc lacks.
   - -clang-analyzer-security.insecureAPI.DeprecatedOrUnsafeBufferHandling
 WarningsAsErrors: "*"
+# tools/test/lint-new names each new header itself. The older ones are not checked.
+HeaderFilterRegex: "^$"
 CheckOptions:
   bugprone-reserved-identifier.AllowedIdentifiers: _GNU_SOURCE;_DEFAULT_SOURCE;_POSIX_C_SOURCE

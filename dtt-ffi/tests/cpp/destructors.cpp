@@ -254,7 +254,7 @@ void a_failed_attempt_leaves_the_wait_to_its_destructor(const members &net) {
         allowed.wait();
         return answer;
     });
-    auto asked = net.ask(ticket);
+    auto asked = net.ask(ticket); // NOLINT(clang-analyzer-deadcode.DeadStores): the last line reads it.
     handler.wait_for_call();
 
     // The topic is open without a rotation, so this join fails.

@@ -138,6 +138,7 @@ void canceling_close_async_ends_its_wait(const dtt::testnet &testnet) {
 void the_exit_warns_of_a_loss(const dtt::testnet &testnet, const std::string &program) {
     const std::string command = program + " " + testnet.bootstrap();
     int status = -1;
+    // NOLINTNEXTLINE(bugprone-command-processor): the command is this program.
     const std::string written = stderr_of([&] { status = std::system(command.c_str()); });
     check(status == 0 && has(written, loss), "a process that exits with an open topic tells of its loss");
 }

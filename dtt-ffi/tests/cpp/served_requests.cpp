@@ -18,7 +18,7 @@ auto answering(const char *text) {
     return [text](const dtt::request &) { return text; };
 }
 
-const std::string unsupported = dtt_status_name(DTT_UNSUPPORTED);
+const char *const unsupported = dtt_status_name(DTT_UNSUPPORTED);
 
 // `hold` returns another object that keeps the topic open.
 template <class F>
