@@ -1,7 +1,9 @@
 # A project of a user's: it finds the installed library and links it, shared and static.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(dtt_user C CXX)
-set(CMAKE_CXX_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_C_STANDARD_REQUIRED ON)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 find_package(dtt 0.1 REQUIRED)
 add_compile_options(-Wall -Wextra -Werror)

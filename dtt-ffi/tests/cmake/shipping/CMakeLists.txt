@@ -1,6 +1,7 @@
 # An application that ships the shared library with itself, in both usual ways.
-cmake_minimum_required(VERSION 3.21)
+cmake_minimum_required(VERSION 4.4)
 project(dtt_shipping C)
+set(CMAKE_C_STANDARD 23)
 find_package(dtt 0.1 REQUIRED)
 file(WRITE "${CMAKE_BINARY_DIR}/app.c" "#include <dtt.h>\nint main(void) { return dtt_version() == 0; }\n")
 add_executable(app "${CMAKE_BINARY_DIR}/app.c")

@@ -1,5 +1,5 @@
 # A project of a user's on Windows: it finds the library and links it.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(dtt_user C)
 find_package(dtt 0.1 REQUIRED)
 add_executable(version version.c)
