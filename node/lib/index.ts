@@ -5,7 +5,6 @@
  */
 
 import './bundled.js';
-import './dispose.js';
 import { native } from './native.js';
 
 export { DttError, type ErrorCode, HandlerBusyError } from './errors.js';

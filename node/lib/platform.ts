@@ -6,6 +6,7 @@ import { runInThisContext } from 'node:vm';
 import { MessageChannel } from 'node:worker_threads';
 
 export { fileURLToPath } from 'node:url';
+// Not `Error.isError`: the packages for ARM and Windows are checked under emulators, with an older Node.js.
 export { isNativeError } from 'node:util/types';
 export { isMainThread } from 'node:worker_threads';
 

@@ -8,8 +8,7 @@ import { buildSync } from 'esbuild';
 
 const WEB = fileURLToPath(new URL('..', import.meta.url));
 /** The public classes are those of the Node.js package. */
-const SHARED =
-  'binding closing codes dispose errors event-types events log node options requests rotation secrets settings statistics topic waits';
+const SHARED = 'binding closing codes errors event-types events log node options requests rotation secrets settings statistics topic waits';
 /** The options that a page refuses: a declaration as Node.js has it, and the type that is left of it. */
 const NARROWED = {
   'options.d.ts': {

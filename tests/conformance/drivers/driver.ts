@@ -321,7 +321,7 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       queues[name] = topics[first].storedAfter(second);
       return;
     case 'read':
-      for (let left = Number(first); left > 0; ) {
+      for (let left = Number(first); left > 0;) {
         const { done, value } = await queues[name].next({ signal });
         if (done) break;
         tell(id, value);
