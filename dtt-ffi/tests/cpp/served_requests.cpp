@@ -18,8 +18,6 @@ auto answering(const char *text) {
     return [text](const dtt::request &) { return text; };
 }
 
-const char *const unsupported = dtt_status_name(DTT_UNSUPPORTED);
-
 // `hold` returns another object that keeps the topic open.
 template <class F>
 void a_handler_ends_with_its_object(const members &net, F hold) {
@@ -36,7 +34,7 @@ void a_handler_ends_with_its_object(const members &net, F hold) {
     handler.reset();
     check(function.is_destroyed, "a running handler is destroyed with its object");
     check(asked.get(), "its last answer arrives");
-    check(ask(asking, net.service) == unsupported, "the open topic has no handler");
+    check(ask(asking, net.service) == dtt_status_name(DTT_UNSUPPORTED), "the open topic has no handler");
 }
 
 void an_old_object_leaves_the_new_handler_alone(const members &net) {
