@@ -103,7 +103,7 @@ test-python: ## The Python package alone: types, every test, and the wheel in an
 	@$(BUILD) --lib
 	@tools/test/python && tools/test/python alone && tools/dist/python-wheel && tools/test/python wheel
 
-test-kotlin: ## The Kotlin library alone: JUnit, and programs that use its jar (Java 17, Maven)
+test-kotlin: ## The Kotlin library alone: JUnit, and programs that use its jar (Java 25, Maven 3.10)
 	@tools/need cargo cc javac mvn python3 unzip
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/kotlin
@@ -219,7 +219,7 @@ library: ## libdtt as it is shipped, optimized and stripped: target/release/libd
 	@$(CARGO) rustc --profile $(PROFILE) --locked --package dtt-ffi --lib --crate-type cdylib,staticlib --features no-trace -- $(FOLD)
 	@tools/dist/strip $(BUILT)/$(PROFILE)/libdtt.$(SHARED)
 
-jar: ## The Kotlin library with this system's libdtt inside, in Maven's local repository: PROFILE=source (Java 17, Maven)
+jar: ## The Kotlin library with this system's libdtt inside, in Maven's local repository: PROFILE=source (Java 25, Maven 3.10)
 	@tools/need cargo cc mvn java
 	@$(MAKE) --no-print-directory library PROFILE=$(PROFILE)
 	@tools/dist/kotlin-jar $(BUILT)/$(PROFILE) -DskipTests

@@ -344,7 +344,7 @@ def languages() -> list[Suite]:
         *in_tiers(
             "swift", "tools/test/swift", "kotlin/long", tools="swift", probe=partial(complaint, "tools/swift/needs")
         ),
-        c("c/tests", "tools/test/c", tools="ccache clang cmake g++ go ip nft pkg-config"),
+        c("c/tests", "tools/test/c", tools="ccache clang-22 cmake g++ go ip nft pkg-config"),
         c(
             "c/hosts",
             "tools/test/c hosts",

@@ -55,7 +55,7 @@ def java(folder: Path, library: Path, jar: Path) -> Program:
     """JNA prefers the folder's library to one inside the jar."""
     link_library(folder, library)
     shutil.copy(jar, folder)
-    copy_dependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+    copy_dependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
     selection = "-DincludeScope=runtime", f"-DoutputDirectory={folder}"
     run("mvn", "--quiet", "--batch-mode", "--file", ROOT / "bindings/kotlin/pom.xml", *selection, copy_dependencies)
 
