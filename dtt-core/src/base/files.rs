@@ -108,14 +108,14 @@ pub fn unlock_file(file: &File) {
     }
 }
 
-/// Some file systems have only the locks of `fcntl`.
+/// The standard library does not lock files on every Unix. Some file systems have only the locks of `fcntl`.
 #[cfg(unix)]
 mod fallback {
     use std::{fs::File, io, ops::Bound::Unbounded};
 
     use redb::{StorageBackend, backends::FileBackend};
     use rustix::{
-        fs::{FlockOperation, fcntl_lock},
+        fs::{FlockOperation, fcntl_lock, flock},
         io::Errno,
     };
 
@@ -126,7 +126,9 @@ mod fallback {
             Sharing::Exclusive => FlockOperation::NonBlockingLockExclusive,
             Sharing::Shared => FlockOperation::NonBlockingLockShared,
         };
-        try_lock_open_file(file, sharing).or_else(|_| is_taken(fcntl_lock(file, operation)))
+        is_taken(flock(file, operation))
+            .or_else(|_| try_lock_open_file(file, sharing))
+            .or_else(|_| is_taken(fcntl_lock(file, operation)))
     }
 
     /// The lock of `fcntl` that belongs to the open file, as that of `flock` does. The classic one belongs to the process: it excludes no
@@ -143,6 +145,7 @@ mod fallback {
 
     /// Ends each kind of lock. The calls for the kinds that the file system lacks fail.
     pub(super) fn unlock(file: &File) {
+        let _ = flock(file, FlockOperation::NonBlockingUnlock);
         let _ = file.try_clone().map(|second| FileBackend::new(second).unlock_range(Unbounded, Unbounded));
         let _ = fcntl_lock(file, FlockOperation::NonBlockingUnlock);
     }
