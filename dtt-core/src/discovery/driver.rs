@@ -534,8 +534,13 @@ impl DiscoveryDriver {
         .unwrap_or(slot)
     }
 
-    fn begin_join(&mut self, peers: Vec<EndpointId>, reason: JoinReason) {
+    fn begin_join(&mut self, mut peers: Vec<EndpointId>, reason: JoinReason) {
         let Ok(sender) = self.discovery.membership.sender() else { return };
+        // A weak member would leave this node again, and that loss would cause the next join. Its record also names its anchor.
+        if reason != JoinReason::Bootstrap {
+            let weak_peers = sender.weak_peers();
+            peers.retain(|peer| !weak_peers.contains(peer));
+        }
         self.steps.note_activity();
         let limit = self.discovery.context.config.timeouts().join_peer_timeout();
 

@@ -163,7 +163,10 @@ impl Presence {
                 {
                     let members = self.lock();
                     if let Some(address) = members.address(member.as_bytes()) {
-                        return (!members.is_gone(member.as_bytes())).then(|| address.to_vec());
+                        // A former neighbor declares a weak member lost if that member's record is only late.
+                        let is_alive =
+                            !members.is_gone(member.as_bytes()) || members.is_behind_weak_link(member.as_bytes());
+                        return is_alive.then(|| address.to_vec());
                     }
                 }
                 changed.changed().await.ok()?;

@@ -137,8 +137,7 @@ pub(crate) async fn connect(
             }
 
             sleep_until(ends_at).await;
-            // An old dial repeats its packets too rarely to meet a turn.
-            peers.clear_backoff(&peer);
+            // An old dial repeats its packets too rarely to meet a turn. All requests that wait share the new one.
             peers.retire_old_dial(&peer);
         }
     };

@@ -1,7 +1,7 @@
 //! A phone that joins a team over its weak link. It ends up with one neighbor, and the others do not dial around that neighbor.
 
 use dtt_core::{Event, Events};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{machine::Nat, script::*, world::*};
 
@@ -80,7 +80,9 @@ impl Team {
 async fn deliver_photo(author: &Member, readers: &[Member]) -> f64 {
     let subscriptions: Vec<Events> = readers.iter().map(|reader| reader.topic.subscribe()).collect();
     let begin = Instant::now();
-    author.publish(numbered(0..1, PHOTO_BYTES)).await;
+    // A member does not fetch a payload that it has already, so each author's photo differs.
+    let number = u32::from_le_bytes(*author.id().as_bytes().first_chunk().unwrap()) / 2;
+    author.publish(numbered(number..number + 1, PHOTO_BYTES)).await;
     for mut events in subscriptions {
         receives_photo(&mut events, author).await;
     }
@@ -145,6 +147,46 @@ fn requests_pass_in_both_directions_during_a_photo() {
             assert_eq!(outgoing.await.unwrap(), [1; 100], "{nat:?}");
             assert_eq!(incoming.await.unwrap(), [2; 100], "{nat:?}");
             team.end();
+        }
+    });
+}
+
+#[test]
+fn requests_that_wait_for_a_connection_share_their_dials() {
+    simulate_seeds(1..5, async |mut world| {
+        let shape = Shape { members: 4, keepers: 1, nat: Some(Nat::Symmetric) };
+        let team = Team::new(&mut world, shape, RATE).await;
+        team.members().for_each(|member| member.echo(seconds(0.0)));
+        sleep(seconds(60.0)).await;
+        team.phone.publish(numbered(0..1, PHOTO_BYTES)).await;
+        sleep(seconds(2.0)).await;
+
+        let requests = Vec::from_iter((0..40).map(|_| team.phone.ask(team.others[2].id(), vec![1; 8])));
+        for response in requests {
+            assert_eq!(response.await.unwrap(), [1; 8]);
+        }
+    });
+}
+
+/// In a small team, all members have fewer neighbors than they want.
+#[test]
+fn a_small_team_stops_joining_its_weak_member() {
+    simulate_seeds(1..5, async |mut world| {
+        let team = Team::new(&mut world, Shape { members: 4, keepers: 1, nat: None }, RATE).await;
+        team.begin_chat();
+        deliver_photo(&team.phone, &team.others).await;
+        let mut events = team.phone.topic.subscribe();
+        let settled_at = Instant::now() + seconds(120.0);
+        while timeout_at(settled_at, events.next()).await.is_ok() {}
+
+        // A member that has never been the phone's neighbor learns of the weak link by one join.
+        let mut joined = Vec::new();
+        let ends_at = Instant::now() + seconds(600.0);
+        while let Ok(event) = timeout_at(ends_at, events.next()).await {
+            if let Some(Event::NeighborUp(peer)) = event {
+                assert!(!joined.contains(&peer), "a second join");
+                joined.push(peer);
+            }
         }
     });
 }

@@ -109,13 +109,15 @@ impl Replica {
         let superfluous_gossip = choice.superfluous_gossip(&pending, &routes);
         let superfluous_wants = choice.superfluous_wants(&routes);
 
+        // Without the gossip of its only neighbor, this node would have to request each message.
+        let has_other_gossip = self.has_several_neighbors();
         let mut toggled = Vec::new();
         for (peer, link) in self.links.by_peer.active_mut() {
             let path = &mut link.fetch.path;
             if let Some(watcher) = self.watchers.of_peer(peer) {
                 watcher.is_congested = path.is_congested(now);
             }
-            let stays_paused = path.has_paused_gossip && path.is_congested(now) && !self.is_paused;
+            let stays_paused = path.has_paused_gossip && has_other_gossip && path.is_congested(now) && !self.is_paused;
             let is_paused = stays_paused || superfluous_gossip.contains(peer);
             if is_paused != std::mem::replace(&mut path.has_paused_gossip, is_paused) {
                 toggled.push(*peer);
@@ -150,11 +152,17 @@ impl Replica {
         }
     }
 
+    fn has_several_neighbors(&self) -> bool {
+        self.links.remote().filter(|(_, link)| link.is_neighbor()).nth(1).is_some()
+    }
+
     pub(super) fn tell_routes(&mut self, peer: PeerId) {
         let link = self.links.get(&peer);
         let pauses_gossip = link.is_some_and(|link| link.fetch.path.has_paused_gossip);
-        // Nobody should depend on a leaf, which is often a small device.
-        let is_relay = !self.index.config.publish_only();
+        // Nobody should depend on a leaf, which is often a small device. A weak member's only neighbor has everything first.
+        let is_anchored =
+            self.routes.own_link.is_weak && link.is_some_and(Link::is_neighbor) && !self.has_several_neighbors();
+        let is_relay = !self.index.config.publish_only() && !is_anchored;
         let announced = self.routes.announced.iter().filter(|(id, _)| is_relay && id.author != peer);
         if let Some(watcher) = self.watchers.of_peer(&peer) {
             watcher.set_routes(announced.map(|(id, route)| (*id, *route)).collect(), pauses_gossip);

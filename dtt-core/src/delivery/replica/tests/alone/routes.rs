@@ -2,7 +2,7 @@
 
 use super::{fixtures::*, node::*};
 use crate::{
-    base::congestion::Congestion,
+    base::congestion::{Congestion, LinkState},
     delivery::replica::{Arrival, Verified},
     gossip::NeighborKind,
     wire::v2::{
@@ -53,4 +53,31 @@ fn an_author_is_the_source_of_a_download_unless_it_has_gone_past_the_message() {
         let is_route = |update: &Update| matches!(update, Update::Routes(routes, _) if !routes.is_empty());
         assert_eq!(node.frames(watcher).iter().any(is_route), has_route);
     }
+}
+
+#[test]
+fn a_weak_member_takes_the_gossip_of_its_last_neighbor_again_and_sends_it_no_routes() {
+    let mut node = Node::plain();
+    node.meet(3, PLAIN).until(5000);
+    node.input(|replica| replica.set_own_link(LinkState { is_weak: true, ..LinkState::default() }));
+    let watcher = node.serve(3, &Watch { wants_routes: true, ..watch() }).0;
+    node.have(1, offer(session(2), 1, 0));
+
+    let last_routes = |node: &mut Node, times: [i64; 2]| {
+        for now in times {
+            node.until(now).input(|replica| {
+                replica.note_path(&peer(1), Congestion::Congested);
+                replica.note_path(&peer(3), Congestion::Congested);
+                replica.choose_sources(0);
+            });
+        }
+        node.frames(watcher).into_iter().rev().find_map(|update| match update {
+            Update::Routes(routes, is_paused) => Some((routes.len(), is_paused)),
+            _ => None,
+        })
+    };
+    assert_eq!(last_routes(&mut node, [5000, 5600]), Some((1, true)));
+
+    node.have(3, offer(session(2), 1, 0)).set_neighbor(1, false);
+    assert_eq!(last_routes(&mut node, [6200, 6800]), Some((0, false)));
 }
