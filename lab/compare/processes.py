@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import json
 import os
 import select
@@ -106,6 +107,18 @@ def fork_server(package: Path) -> Iterator[Path]:
             yield path
 
 
+# A Python that was built for old kernels lacks these calls. Their numbers are the same on x86 and ARM.
+PIDFD_SEND_SIGNAL = 424
+PIDFD_OPEN = 434
+
+
+def _system_call(*arguments: int) -> int:
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, arguments))
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
+
+
 class Process:
     """The process of one member."""
 
@@ -116,7 +129,7 @@ class Process:
         self._answers = self._socket.makefile()
         self.id: int = self.ask("enter", namespace=namespace)
         # Unlike a process id, this handle cannot come to mean another process.
-        self._handle = os.pidfd_open(self.id)
+        self._handle = _system_call(PIDFD_OPEN, self.id, 0)
 
     def ask(self, command: str, **arguments: object) -> Any:
         try:
@@ -139,7 +152,7 @@ class Process:
     def kill(self) -> None:
         """Returns when the process has ended, and so has released its port and its log."""
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(self._handle, signal.SIGKILL)
+            _system_call(PIDFD_SEND_SIGNAL, self._handle, signal.SIGKILL, 0, 0)
         ended = select.poll()
         ended.register(self._handle, select.POLLIN)
         ended.poll()
