@@ -18,7 +18,7 @@ pub(crate) fn slow_time(bytes: usize) -> Duration {
 /// What a node knows of its own link. A link that has not been measured is neither weak nor fast.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct LinkState {
-    /// It has stayed congested at a slow rate, and has not been fast since.
+    /// It has stayed congested at a slow rate, and has not been fast since. Or a short `sync` needs all of it for a transfer.
     pub(crate) is_weak: bool,
     /// A burst has shown lately that it is not slow.
     pub(crate) is_fast: bool,

@@ -82,7 +82,7 @@ impl Judge {
         }
     }
 
-    fn queued_at(&self) -> Option<Instant> {
+    pub(super) fn queued_at(&self) -> Option<Instant> {
         self.queue.map(|(at, _)| at)
     }
 
@@ -99,11 +99,10 @@ impl Judge {
         self.is_weak() || (now < queued_at + timers::QUEUE_MEMORY && !self.connected_at.is_some_and(shows_room))
     }
 
-    /// When the link last had no room for a handshake. A transfer needs a weak link before its queue shows.
-    pub(super) fn busy_at(&self) -> Option<Instant> {
+    /// When a poll of the last seconds has last counted more than a trickle of bytes.
+    pub(super) fn moved_at(&self) -> Option<Instant> {
         let transfers = self.traffic.iter().filter(|(_, received, sent)| is_progress(0, *received.max(sent)));
-        let moved_at = transfers.map(|(at, ..)| *at).max().filter(|_| self.is_weak());
-        self.queued_at().max(moved_at)
+        transfers.map(|(at, ..)| *at).max()
     }
 
     /// An overloaded processor makes all round trips long too.

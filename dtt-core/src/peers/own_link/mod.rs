@@ -57,13 +57,16 @@ impl RunningSync<'_> {
 
 impl Drop for RunningSync<'_> {
     fn drop(&mut self) {
-        self.own_link.lock().turns.end_sync(self.has_timed_out);
+        let state = &mut *self.own_link.lock();
+        let is_transferring = state.judge.moved_at().is_some_and(|at| at.elapsed() < timers::LINK_QUIET_TIME);
+        state.turns.end_sync(self.has_timed_out, is_transferring);
     }
 }
 
 impl OwnLink {
     pub(crate) fn state(&self) -> LinkState {
-        self.lock().judge.state(Instant::now())
+        let state = self.lock();
+        LinkState { is_weak: state.counts_as_weak(), ..state.judge.state(Instant::now()) }
     }
 
     pub(crate) fn is_weak(&self) -> bool {
@@ -116,7 +119,8 @@ impl OwnLink {
     pub(crate) fn try_urgent_turn(&self, peer: Option<EndpointId>) -> bool {
         let state = &mut *self.lock();
         let is_admitted = !state.is_tight() || peer.is_some_and(|peer| state.turns.is_of(peer));
-        is_admitted || state.turns.try_urgent(Instant::now(), peer, state.judge.busy_at())
+        let busy_at = state.busy_at();
+        is_admitted || state.turns.try_urgent(Instant::now(), peer, busy_at)
     }
 
     /// A node without a connection knows nothing about its link, and dials many peers at once. The first answer is the first evidence.
@@ -184,7 +188,16 @@ impl OwnLink {
 
 impl State {
     fn is_tight(&self) -> bool {
-        self.judge.is_tight(Instant::now()) && !self.turns.are_waived(Instant::now())
+        self.turns.are_forced() || (self.judge.is_tight(Instant::now()) && !self.turns.are_waived(Instant::now()))
+    }
+
+    fn counts_as_weak(&self) -> bool {
+        self.judge.is_weak() || self.turns.are_forced()
+    }
+
+    /// When the link last had no room for a handshake. A transfer needs a weak link before its queue shows.
+    fn busy_at(&self) -> Option<Instant> {
+        self.judge.queued_at().max(self.judge.moved_at().filter(|_| self.counts_as_weak()))
     }
 
     fn admits(&self, peer: EndpointId) -> bool {
@@ -198,6 +211,6 @@ impl State {
 
     fn try_dial(&mut self, peer: EndpointId) -> bool {
         let silence = self.patience(timers::SILENT_DIAL_TURN);
-        self.admits(peer) || self.turns.try_dial(Instant::now(), peer, self.judge.busy_at(), silence)
+        self.admits(peer) || self.turns.try_dial(Instant::now(), peer, self.busy_at(), silence)
     }
 }

@@ -176,9 +176,24 @@ fn a_sync_takes_turns_only_after_one_that_a_crowd_or_a_transfer_has_cut_short() 
         turns.note_resumption(now);
         assert_eq!(turns.are_waived(now), are_waived);
         (0..connections).for_each(|_| turns.note_connection(now));
-        turns.end_sync(has_timed_out);
+        turns.end_sync(has_timed_out, false);
     }
 
     turns.note_resumption(now);
     assert!(!turns.are_waived(now));
+}
+
+#[test]
+fn only_a_sync_that_has_timed_out_in_a_transfer_forces_turns_on_the_next_one() {
+    for (has_timed_out, is_transferring) in [(true, true), (true, false), (false, true)] {
+        let (mut turns, now) = (Turns::default(), Instant::now());
+        turns.begin_sync();
+        turns.note_resumption(now);
+        turns.end_sync(has_timed_out, is_transferring);
+        assert!(!turns.are_forced());
+
+        turns.begin_sync();
+        turns.note_resumption(now);
+        assert_eq!(turns.are_forced(), has_timed_out && is_transferring);
+    }
 }

@@ -34,6 +34,9 @@ pub(super) struct Turns {
     /// Whether the next `sync` that wakes the node takes turns from the start, and whether a `sync` is running.
     needs_turns: bool,
     is_syncing: bool,
+    /// Whether the last `sync` has timed out in the middle of a transfer, and whether the present one takes turns for that reason.
+    has_cut_transfer: bool,
+    are_forced: bool,
     /// Until when the dials of the present `sync` need no turn.
     waived_until: Option<Instant>,
     /// The connections since the node has woken up.
@@ -51,14 +54,21 @@ impl Turns {
         self.waived_until.is_some_and(|until| now < until)
     }
 
+    /// A link need not be weak for a few handshakes to take most of a short `sync`.
+    pub(super) fn are_forced(&self) -> bool {
+        self.are_forced
+    }
+
     pub(super) fn begin_sync(&mut self) {
         self.is_syncing = true;
     }
 
     /// If a `sync` with turns has got to a second connection, then no transfer has kept the link busy.
-    pub(super) fn end_sync(&mut self, has_timed_out: bool) {
+    pub(super) fn end_sync(&mut self, has_timed_out: bool, is_transferring: bool) {
         let was_waived = self.waived_until.take().is_some();
         self.needs_turns = has_timed_out && (was_waived || self.connections < 2);
+        self.has_cut_transfer = self.needs_turns && is_transferring;
+        self.are_forced = false;
         self.is_syncing = false;
     }
 
@@ -75,6 +85,7 @@ impl Turns {
         self.connected_at = None;
         self.connections = 0;
         self.follows_silence = false;
+        self.are_forced = self.is_syncing && self.has_cut_transfer;
         self.waived_until = (self.is_syncing && !self.needs_turns).then(|| now + timers::SILENT_DIAL_TURN);
     }
 
