@@ -25,6 +25,11 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.15"
+      # On macOS, cc is Apple's clang, which knows C23.
+      - if: runner.os == 'Linux'
+        uses: ./.github/actions/build-tools
+        with:
+          tools: gcc
       # The least version that the README allows, before the cache takes the version for a key.
       - run: rustup toolchain install 1.100 --profile minimal --no-self-update && rustup default 1.100
       - uses: Swatinem/rust-cache@v2

@@ -66,6 +66,9 @@ jobs:
         with:
           distribution: temurin
           java-version: 25
+      - uses: ./.github/actions/build-tools
+        with:
+          tools: maven
       - uses: gradle/actions/setup-gradle@v5
         with:
           gradle-version: "9.3.1"
@@ -144,7 +147,10 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v3
+      # It also brings the micromamba that `make dist-check` needs.
+      - uses: ./.github/actions/build-tools
+        with:
+          tools: gcc cmake maven
       - run: >-
           sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap uidmap
           debian-archive-keyring musl clang llvm wine gcc-mingw-w64-x86-64-posix
@@ -216,6 +222,10 @@ jobs:
         run: tools/dist/upload npm
         env:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - if: matrix.registry == 'maven'
+        uses: ./.github/actions/build-tools
+        with:
+          tools: maven
       - if: matrix.registry == 'maven'
         run: tools/dist/upload maven
         env:

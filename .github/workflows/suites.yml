@@ -47,6 +47,9 @@ jobs:
         with:
           node-version: 26
           package-manager-cache: false
+      - uses: ./.github/actions/build-tools
+        with:
+          tools: gcc cmake maven
       - uses: actions/cache@v5
         with:
           path: ~/.cache/dtt/tools
