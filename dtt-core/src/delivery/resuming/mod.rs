@@ -132,7 +132,14 @@ impl Resumer {
     async fn read(&self, resumed_at: u64, after: u64, last: u64) -> Option<Waker> {
         let batch = self.log.reader().read(resumed_at, after, last).await;
         if let Some(batch) = batch {
-            return self.step(|merge| merge.take_batch(after, batch));
+            let before = self.log.resume_point();
+            let reader = self.step(|merge| merge.take_batch(after, batch));
+            // The program may have handled the live copies of these entries already, as of those that another process has fetched during a
+            // suspension. The log has nothing to write then, so no commit would save the point.
+            if self.log.resume_point() != before {
+                self.log.journal_resume_point();
+            }
+            return reader;
         }
 
         if let Some(reader) = self.step(|merge| merge.note_unreadable()) {

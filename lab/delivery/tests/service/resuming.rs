@@ -412,10 +412,9 @@ fn saving_the_position_costs_no_flush() {
     });
 }
 
-/// With seeds such as 1 and 3, the last run gets the messages again. That is a known problem.
 #[test]
 fn what_an_extension_has_fetched_during_a_suspension_reaches_the_app() {
-    simulate_seeds(2..3, async |mut world| {
+    simulate_seeds(1..13, async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
         let machine = Machine::new(&mut world);
         let app = Reader::start(&machine, &keeper, with_options(LOG)).await.takes_no_more().await;
