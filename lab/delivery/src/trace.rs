@@ -525,7 +525,8 @@ impl Trace {
                 lines.push((*at, format!("{name} loses its neighbor {}", peer.fmt_short())));
             }
             let Process { plain, cursor, steady, handled, .. } = process;
-            for (kind, events) in [("plain", plain), ("cursor", cursor), ("steady", steady), ("reader", handled)] {
+            let kinds = [("plain", plain), ("cursor", cursor), ("steady", steady), ("reader", handled)];
+            for (kind, events) in kinds.into_iter().chain(process.resumed.as_ref().map(|events| ("resumed", events))) {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }
         }

@@ -6,6 +6,7 @@ use iroh::EndpointId;
 
 use super::{
     owed::Owed,
+    survey::Survey,
     waiting::{Waiting, id_of},
 };
 use crate::{
@@ -38,8 +39,8 @@ pub(super) struct Merge {
     /// The option `event_capacity`.
     capacity: usize,
     wants_history: bool,
-    /// Whether a history is still arriving.
-    is_in_history: bool,
+    /// Set while the backlog waits for a history that is still arriving.
+    survey: Option<Survey>,
     is_claimed: bool,
 
     owed: Owed,
@@ -73,13 +74,14 @@ impl Merge {
         let point = log.resume_point();
         let end = log.last();
         let position = point.map_or(end, |point| point.cursor.min(end));
+        let on_disk = log.status().borrow().on_disk;
         Self {
             stored: log.reader(),
             own,
             keys: AuthorKeys::new(),
             capacity,
             wants_history: queue.has_history(),
-            is_in_history: queue.has_history(),
+            survey: queue.has_history().then(|| Survey::new(position, on_disk)),
             is_claimed: false,
             owed: Owed::new(log.clone(), *own.as_bytes(), point.is_none()),
             waiting: Waiting::default(),
@@ -88,7 +90,7 @@ impl Merge {
             failed_reads: 0,
             resumed_at: position,
             position,
-            durable: position.min(log.status().borrow().on_disk),
+            durable: position.min(on_disk),
             end,
             reported_lag: None,
             marks: VecDeque::new(),
@@ -124,7 +126,7 @@ impl Merge {
     }
 
     pub(super) fn offer(&mut self, events: &[Event]) {
-        self.is_in_history &= !events.contains(&Event::HistoryEnd);
+        self.survey.take_if(|_| events.contains(&Event::HistoryEnd));
         if self.is_idle() {
             self.reader = self.queue.push(events);
             return;
@@ -151,6 +153,9 @@ impl Merge {
     /// Takes the entries that follow the position `after`.
     pub(super) fn take_batch(&mut self, after: u64, batch: Batch) {
         self.failed_reads = 0;
+        if let Some(survey) = self.survey.as_mut().filter(|it| it.unread().is_some_and(|unread| unread.0 == after)) {
+            return survey.take_batch(batch, &mut self.owed);
+        }
         if after != self.position {
             return;
         }
@@ -209,6 +214,9 @@ impl Merge {
             self.push(Event::Lagged(None));
         }
 
+        if let Some((after, last)) = self.survey.as_ref().and_then(Survey::unread).filter(|_| !self.is_unreadable()) {
+            return Some(Need::Entries { resumed_at: self.resumed_at, after, last });
+        }
         if self.waiting.is_due(self.position) {
             return self.release_due();
         }
@@ -341,9 +349,13 @@ impl Merge {
         // A history may bring older messages of the author than those which the last run has left. So that backlog waits until the
         // history has reached it, or has ended.
         let is_reached = || self.waiting.messages().any(|(_, other, _)| other.author == id.author);
-        let awaits_history = self.is_in_history && self.stored.is_old(position) && !is_reached();
+        let awaits_history = self.survey.is_some() && self.stored.is_old(position) && !is_reached();
         if awaits_history && self.waiting.is_empty() {
             return Err(Need::Nothing);
+        }
+        if awaits_history && self.would_overtake_backlog() {
+            self.survey = None;
+            return Ok(false);
         }
 
         match earlier.or(awaits_history.then_some(0)) {
@@ -354,6 +366,13 @@ impl Merge {
             None if self.queue.has_room_for_logged() => Ok(true),
             _ => Err(Need::Room),
         }
+    }
+
+    /// Whether the first waiting event shows that the history begins within the backlog.
+    fn would_overtake_backlog(&self) -> bool {
+        let gap_start = |event| self.gap_of(event).map(|(id, first, _)| (id, first));
+        let named = self.waiting.first().and_then(|event| id_of(event).or_else(|| gap_start(event)));
+        self.survey.as_ref().zip(named).is_some_and(|(survey, (id, number))| survey.is_overtaken_by(&id, number))
     }
 
     /// Keeps the waiting events within their bounds.
@@ -389,9 +408,12 @@ impl Merge {
     }
 
     fn release(&mut self, place: usize) {
-        if let Some(event) = self.waiting.remove(place) {
-            self.deliver(event);
+        let Some(event) = self.waiting.remove(place) else { return };
+        let last_named = id_of(&event).or_else(|| self.gap_of(&event).map(|(id, _, end)| (id, end.saturating_sub(1))));
+        if let Some((survey, (id, number))) = self.survey.as_mut().zip(last_named) {
+            survey.note_passed(&id, number);
         }
+        self.deliver(event);
     }
 
     /// Puts an event into the queue, unless the other source has brought it already.

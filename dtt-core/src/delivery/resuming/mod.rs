@@ -14,6 +14,7 @@
 
 mod merge;
 mod owed;
+mod survey;
 mod waiting;
 
 use std::{

@@ -61,6 +61,10 @@ impl Waiting {
         self.events.is_empty()
     }
 
+    pub(super) fn first(&self) -> Option<&Event> {
+        self.events.front().map(|(_, event)| event)
+    }
+
     pub(super) fn remove(&mut self, place: usize) -> Option<Event> {
         let (_, event) = self.events.remove(place)?;
         self.bytes -= event.content_bytes();

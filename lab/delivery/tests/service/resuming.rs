@@ -360,6 +360,32 @@ fn a_history_and_the_backlog_come_as_one_sequence() {
     });
 }
 
+/// The backlog begins with a message of an author that the history lacks, and is longer than one read of the log.
+#[test]
+fn a_short_history_does_not_overtake_the_backlog_of_its_author() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let quiet = world.peer().await.meet(&keeper).await;
+        let machine = Machine::new(&mut world);
+        let reader = Reader::start(&machine, &keeper, with_options(LOG)).await.takes_no_more().await;
+        publish_earlier(&quiet, 0..300).await;
+        publish_earlier(&keeper, 300..310).await;
+        reader.kill().await;
+
+        let options = with_options("log.path=/log,delivery.history=2");
+        let read = async |mut events| {
+            let mut numbers = Vec::new();
+            while numbers.len() < 310 {
+                numbers.push(number(&next_message(&mut events).await));
+            }
+            numbers.retain(|number| *number >= 300);
+            assert_eq!(numbers, Vec::from_iter(300..310));
+            events
+        };
+        Reader::start(&machine, &keeper, options).await.run(read).await;
+    });
+}
+
 #[test]
 fn a_loss_of_power_at_any_moment_skips_nothing() {
     simulate_seeds(1..4, async |mut world| {
