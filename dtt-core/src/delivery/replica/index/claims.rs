@@ -112,7 +112,9 @@ impl Index {
         }
         // Such a keeper may have just heard from the author. Only one that is ahead counts, or two keepers would wait for each other.
         let is_ahead = end > known_end || have.settled > session.positions.settled();
-        if is_from_keeper && is_ahead && have.settled < end {
+        // A log that has just joined gets no report for an old session of which it has nothing. Its `sync` would wait for that in vain.
+        let may_be_reported = is_caught_up || have.settled > 0 || last > window.log_start;
+        if is_from_keeper && is_ahead && have.settled < end && may_be_reported {
             session.contact_at = Some(now);
         }
 

@@ -96,6 +96,18 @@ fn a_reader_that_starts_after_the_interruption_waits_as_the_keeper_does() {
     });
 }
 
+/// The keeper waits for the runs that it has only heard of, but a new log is owed no report of those.
+#[test]
+fn the_sync_of_a_new_reader_does_not_wait_for_runs_of_which_the_keeper_has_nothing() {
+    simulate(async |mut world| {
+        let site = interrupt_upload(&mut world, Backlog { size: 3000, runs: COUNT, has_lasting_key: true }).await;
+        sleep(seconds(10.0)).await;
+        let _dashboard = world.peer().await.meet(&site.keeper).await;
+        let newcomer = Machine::new(&mut world).meet(&site.keeper).await;
+        assert_within(millis(sync(&newcomer)).await, 0..15_000);
+    });
+}
+
 #[test]
 fn after_a_longer_absence_the_messages_count_as_missed_only_until_they_come() {
     simulate(async |mut world| {
