@@ -16,7 +16,7 @@ use std::{collections::HashMap, time::Duration};
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use iroh::EndpointId;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Mutex, Notify, mpsc};
 
 pub(crate) use super::verdict::Verdict;
 use super::{
@@ -309,16 +309,17 @@ async fn run_outage_dials(
     mut queue: mpsc::Receiver<(EndpointId, Instant)>,
     on_verdict: &impl Fn(Verdict),
 ) {
+    let last_dial = Mutex::new(None);
     let mut dials = FuturesUnordered::new();
     while let Some(peer) = queue.recv().await {
-        dials.push(dial_during_outage(peers, peer, on_verdict));
+        dials.push(dial_during_outage(peers, peer, &last_dial, on_verdict));
         while !dials.is_empty() {
             tokio::select! {
                 biased;
                 _ = dials.next() => {}
                 Some(peer) = queue.recv() => {
                     if dials.len() < MAX_OUTAGE_DIALS {
-                        dials.push(dial_during_outage(peers, peer, on_verdict));
+                        dials.push(dial_during_outage(peers, peer, &last_dial, on_verdict));
                     }
                 }
             }
@@ -328,10 +329,27 @@ async fn run_outage_dials(
 
 /// Takes the place of the probes on a connection that was given up. The usual dials back off, and would notice the end of a short outage
 /// many seconds late.
-async fn dial_during_outage(peers: &Peers, (peer, silent_since): (EndpointId, Instant), on_verdict: &impl Fn(Verdict)) {
+///
+/// One answer shows that the outage is over, so the peers take turns until then. All dials together would fill a weak link.
+async fn dial_during_outage(
+    peers: &Peers,
+    (peer, silent_since): (EndpointId, Instant),
+    last_dial: &Mutex<Option<Instant>>,
+    on_verdict: &impl Fn(Verdict),
+) {
     let mode = peers.endpoint().mode();
     let ends_at = silent_since + timers::OUTAGE_DIAL_TIME;
-    while Instant::now() < ends_at && !mode.is_paused() {
+    loop {
+        let mut last_dial = last_dial.lock().await;
+        if let Some(at) = last_dial.filter(|_| peers.established().is_empty()) {
+            sleep_until(at + timers::PROBE_INTERVAL).await;
+        }
+        if Instant::now() >= ends_at || mode.is_paused() {
+            return;
+        }
+        *last_dial = Some(Instant::now());
+        drop(last_dial);
+
         // A handshake repeats its packets ever more rarely, so each dial is short.
         let next_at = Instant::now() + timers::PROBE_INTERVAL * 2;
         peers.clear_backoff(&peer);
