@@ -96,6 +96,8 @@ pub(super) const REJOIN_INTERVAL: Duration = Duration::from_secs(20);
 pub(super) const REJOIN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The delay before each attempt on a contact.
 pub(super) const CONTACT_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(60));
+/// The first such delay for a keeper that is only said to be absent. The keeper's refutation may have to wait in the queues of a weak link.
+pub(super) const REFUTATION_WAIT: Duration = Duration::from_secs(8);
 /// The longest delay between two attempts on a contact while a call waits for a neighbor. Waiting requests have the same cap.
 pub(super) const AWAITED_DIAL_INTERVAL: Duration = Duration::from_secs(10);
 /// Contacts that stay away end up sharing about one dial in this time.

@@ -89,12 +89,13 @@ impl Table {
         }
 
         let has_neighbors = self.has_neighbors();
+        let is_in_swarm = self.is_in_swarm();
         let waits_since = self.awaits_neighbor_since();
         let mut attempts = Vec::new();
         for group in wanted.chunk_by(|one, other| one.0.shares_backoff_with(other.0)) {
             for (place, (need, .., id)) in (0..).zip(group) {
                 let Some(entry) = self.entries.get_mut(id) else { continue };
-                let pace = Pace { need: *need, has_neighbors, place, peers: group.len() as u32 };
+                let pace = Pace { need: *need, has_neighbors, is_in_swarm, place, peers: group.len() as u32 };
                 let usual = pace.next_dial(entry, now, rng);
                 let for_call = waits_since.and_then(|since| pace.next_dial_for_call(entry, since));
                 attempts.push(Attempt {
@@ -126,9 +127,13 @@ impl Table {
         }
     }
 
+    fn is_in_swarm(&self) -> bool {
+        self.profile.kind != PeerKind::Leaf && !self.full_neighbors.is_empty()
+    }
+
     /// Whether a keeper is in this node's swarm, as far as the node knows. Only becoming a neighbor shows that a lost one is back.
     fn reaches(&self, keeper: &Entry) -> bool {
-        let is_in_swarm = self.profile.kind != PeerKind::Leaf && !self.full_neighbors.is_empty();
+        let is_in_swarm = self.is_in_swarm();
         match keeper.last_contact {
             LastContact::Neighbor => true,
             LastContact::Answered => is_in_swarm,
@@ -203,6 +208,7 @@ impl Table {
 struct Pace {
     need: Need,
     has_neighbors: bool,
+    is_in_swarm: bool,
     /// Its place among so many peers with the same need.
     place: u32,
     peers: u32,
@@ -216,6 +222,12 @@ impl Pace {
         let is_only_listed = entry.origin == Origin::Directory && entry.listing != Listing::Unlisted;
         if retry.last_dial.is_none() && !self.has_neighbors && !is_only_listed && self.need < Need::DepartedKeeper {
             return retry.since;
+        }
+
+        // One member's failed dial may only have waited for its turn at a weak keeper. The dials of all the others would fill that link.
+        let is_rumor = entry.listing == Listing::Suspected && entry.last_contact == LastContact::None;
+        if retry.last_dial.is_none() && is_rumor && self.is_in_swarm {
+            return retry.since + timers::REFUTATION_WAIT.mul_f64(retry.jitter);
         }
 
         let last = retry.last_dial.unwrap_or(retry.since);

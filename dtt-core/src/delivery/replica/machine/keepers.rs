@@ -133,7 +133,9 @@ impl Replica {
         if self.capacity.is_none() {
             return;
         }
-        let refutes = self.may_refute && self.directory.suspects_own_entry();
+        // A weak keeper lets dials wait, so it is suspected again and again without gaining a neighbor.
+        let may_refute = self.may_refute || self.routes.own_link.is_weak;
+        let refutes = may_refute && self.directory.suspects_own_entry();
         if refutes {
             self.may_refute = false;
         }
