@@ -224,17 +224,19 @@ impl DeliveryDriver {
     }
 
     fn measure_paths(&self, received: u64) -> Vec<(PeerId, Congestion)> {
-        let (peers, is_receiving) =
-            self.apply(|replica| (replica.paths_to_measure(received), replica.is_receiving(received)));
+        let peers = self.apply(|replica| {
+            let peers = replica.paths_to_measure(received).into_iter();
+            Vec::from_iter(peers.map(|id| (id, replica.is_worth_a_probe(&id, received))))
+        });
 
         let mut paths = Vec::new();
-        for id in peers {
+        for (id, is_worth_a_probe) in peers {
             let Ok(peer) = EndpointId::from_bytes(&id) else { continue };
             let Some(delays) = self.control.peers.connection_to(&peer).and_then(|it| it.connection.delays()) else {
                 continue;
             };
             // A receiver may send a peer nothing but acknowledgments, which measure no round trip.
-            if is_receiving && delays.age > timers::PROBE_INTERVAL && delays.unanswered.is_zero() {
+            if is_worth_a_probe && delays.age > timers::PROBE_INTERVAL && delays.unanswered.is_zero() {
                 self.control.peers.probe(&peer, timers::PROBE_INTERVAL);
             }
             paths.push((id, delays.congestion()));

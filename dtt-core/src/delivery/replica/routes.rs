@@ -15,12 +15,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     index::Index,
-    links::{Link, Links},
+    links::{Link, LinkState, Links},
     session::Slot,
 };
 use crate::{
     base::{
-        congestion::LinkState,
+        congestion,
         ids::{PeerId, SessionId},
         ranges::Ranges,
         timeline::Millis,
@@ -37,7 +37,7 @@ pub(super) struct Routes {
     pub(super) interval: Option<(Millis, u64)>,
     /// Whether a peer's routes have changed since the last choice.
     pub(super) has_news: bool,
-    pub(super) own_link: LinkState,
+    pub(super) own_link: congestion::LinkState,
 }
 
 impl Routes {
@@ -122,7 +122,10 @@ impl Choice<'_> {
             let has_passed = link.fetch.offers.get(&id).is_some_and(|offer| offer.settled > next);
             let is_author = **peer == id.author && link.is_neighbor();
             let is_author_asked = is_incomplete && is_author && !has_passed && !has_refused(peer);
-            is_offering || is_author_asked || gossip_source == Some(**peer)
+            // An author that has just come back needs seconds on a weak link to say what it holds.
+            let is_meeting = link.state() == LinkState::Reconciling || (link.is_neighbor() && link.is_connecting());
+            let is_author_back = **peer == id.author && is_meeting;
+            is_offering || is_author_asked || is_author_back || gossip_source == Some(**peer)
         })
     }
 

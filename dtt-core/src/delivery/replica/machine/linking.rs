@@ -186,12 +186,14 @@ impl Replica {
         }
     }
 
-    /// A dial that can wait begins only while this node's link has room. On a weak link, such dials begin one after the other.
-    fn postpones_dial(&self, peer: &PeerId) -> bool {
+    /// A dial that can wait begins only while this node's link has room. On a weak link, such dials begin one after the other. Nor
+    /// does one begin while the peer's own messages are late, since the peer's link is probably full then.
+    pub(super) fn postpones_dial(&self, peer: &PeerId) -> bool {
         let own_link = self.routes.own_link;
         let is_dialing = |link: &Link| link.watch().is_some() && link.is_connecting();
         let is_busy = own_link.is_full || (own_link.is_weak && self.links.any_active(is_dialing));
-        is_busy && self.can_wait(peer)
+        let is_peer_busy = self.routes.announced.iter().any(|(id, route)| id.author == *peer && route.hops > 0);
+        (is_busy || is_peer_busy) && self.can_wait(peer)
     }
 
     /// Whether no call, gap or subscriber needs a peer. A log reconciles with each keeper at some time, for example.

@@ -36,8 +36,14 @@ impl Replica {
         self.links.active_peers(|link| !link.is_leaf() || !link.fetch.claims.is_empty())
     }
 
-    /// Whether bytes are arriving, so that a probe is worth its cost. A node can wait minutes for an absent author.
-    pub(crate) fn is_receiving(&self, total: u64) -> bool {
+    /// A node can wait minutes for an absent author, so it probes only while bytes arrive. But it also probes a peer that has a route: if
+    /// that peer has died, nothing else would end the wait before the connection times out.
+    pub(crate) fn is_worth_a_probe(&self, peer: &PeerId, total: u64) -> bool {
+        let has_routes = || self.links.get(peer).and_then(Link::watch).is_some_and(|watch| !watch.routes.is_empty());
+        self.is_receiving(total) || (!self.routes.announced.is_empty() && has_routes())
+    }
+
+    fn is_receiving(&self, total: u64) -> bool {
         self.routes.interval.is_some_and(|(_, before)| total > before)
     }
 
@@ -125,6 +131,7 @@ impl Replica {
         }
         let has_changed = routes != self.routes.announced || !toggled.is_empty();
         self.routes.announced = routes;
+        self.note_weak_authors();
         for peer in &superfluous_wants {
             self.cancel_want(peer);
         }
@@ -149,6 +156,16 @@ impl Replica {
         }
         if has_changed || !superfluous_wants.is_empty() {
             self.run_by(now);
+        }
+    }
+
+    /// The member that fetches from a weak author gives that author as much time to come back as the members behind it do.
+    fn note_weak_authors(&mut self) {
+        for id in self.routes.announced.keys() {
+            let is_weak = self.links.get(&id.author).is_some_and(|link| link.fetch.path.is_congested(self.now));
+            if let Some(session) = self.index.sessions.get_mut(id).filter(|_| is_weak) {
+                session.expectation.note_route(self.now);
+            }
         }
     }
 

@@ -193,8 +193,10 @@ impl Replica {
     fn open_link(&self, peer: &PeerId, newest_keeper_met_at: Stamp) -> Option<OpenLink> {
         let link = self.links.get(peer)?;
         let is_open = (!link.is_failing() || link.carries_only_values()) && (link.is_neighbor() || !self.is_paused);
+        // The watch of the values would make the very dial that the watch of the messages has put off.
+        let is_postponed = link.watch().is_none() && self.postpones_dial(peer);
         let is_named = self.links.required.contains(peer) || self.expected_keepers().any(|keeper| keeper == *peer);
-        is_open.then(|| OpenLink {
+        (is_open && !is_postponed).then(|| OpenLink {
             peer: *peer,
             generation: link.generation(),
             is_neighbor: link.is_neighbor(),

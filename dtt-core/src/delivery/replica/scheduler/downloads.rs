@@ -215,16 +215,19 @@ impl Run<'_> {
             clock.bytes_at = clock.bytes_at.max(now - ms(silent_for));
         }
         let silence = (now - clock.bytes_at.max(routed_until)).max(0);
-        // Members with routes may all be waiting for one stalled holder, while a distant keeper has the payload.
-        let is_stalled = awake.min(now - clock.progress_at) > ms(timers::PIECE_TIMEOUT);
-        let silence_for_dials = if is_stalled { now - clock.bytes_at } else { silence };
+        let has_stalled = awake.min(now - clock.progress_at) > ms(timers::PIECE_TIMEOUT);
+        let is_stalled = has_stalled && now - clock.bytes_at > ms(timers::FAR_WAIT);
         let awake = if is_trickling { awake } else { awake.min(silence) };
         let idle = awake.min(ms(progress.idle));
         let session_idle = awake.min(now - clock.progress_at);
 
         let is_slow = ms(progress.idle) > ms(timers::FAR_WAIT);
-        if is_slow && (is_trickling || silence_for_dials > ms(timers::FAR_WAIT)) {
+        if is_slow && (is_trickling || silence > ms(timers::FAR_WAIT)) {
             self.ask_far(&id);
+        } else if is_slow && is_stalled {
+            // Members with routes may all be waiting for one stalled holder, while a distant keeper has the payload. If the author's link is
+            // the cause, their dials of the author would stall it for good.
+            self.ask_other_keepers(&id);
         }
         let mut providers = self.providers(download);
         let holds = |it: &Provider| it.is_holder && !progress.refused.contains(&it.peer);
