@@ -5,6 +5,7 @@
 //! the processor. While timers fire on time, that is the ordinary clock.
 
 use std::{
+    future::poll_fn,
     pin::{Pin, pin},
     task::{Context, Poll, ready},
     time::Duration,
@@ -39,6 +40,19 @@ pub(crate) async fn timeout_in_steps<F: Future>(limit: Duration, work: F) -> Res
         left -= STEP;
     }
     timeout(left, work).await
+}
+
+/// Runs `work`, and also returns by how much this node's timers were late meanwhile.
+pub(crate) async fn with_lag<F: Future>(work: F) -> (F::Output, Duration) {
+    let mut clock = SteppedClock::default();
+    clock.note_activity();
+    let mut work = pin!(work);
+    let output = poll_fn(|cx| {
+        while clock.poll(cx).is_ready() {}
+        work.as_mut().poll(cx)
+    })
+    .await;
+    (output, clock.behind())
 }
 
 /// For a task that has its own interval: how much longer that interval would take in steps, if the task's timer was late by `lag`.

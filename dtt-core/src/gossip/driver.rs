@@ -526,14 +526,17 @@ impl GossipDriver {
         }
 
         // A new neighbor first gets the message that makes this node its neighbor.
-        let has_new_neighbor = !new.is_empty();
+        let new_neighbor = new.last().copied();
         let has_new_anchor = self.overlay.has_anchor() && !self.inbox.neighborhood.borrow().has_anchor;
         self.add_to_tree(new);
         self.publish_overlay_state();
-        if has_new_neighbor {
-            self.announce_weak_link();
+        if let Some(neighbor) = new_neighbor {
+            self.meet_over_own_link(neighbor);
         }
-        if has_new_neighbor || has_new_anchor {
+        if has_new_anchor {
+            self.take_anchor();
+        }
+        if new_neighbor.is_some() || has_new_anchor {
             self.give_up_joins();
         }
     }

@@ -8,7 +8,10 @@ use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
 use iroh_gossip::proto::{DeliveryScope, TopicId, topic};
 
-use super::{hyparview::Role, plumtree};
+use super::{
+    hyparview::{Role, is_join},
+    plumtree,
+};
 use crate::{
     base::ids::SessionId,
     peers::{Frames, Header, Proofs},
@@ -98,6 +101,16 @@ pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
         },
     };
     (frame.len() <= max_message_size || is_push(&message)).then_some(message)
+}
+
+/// If a frame is a full member's join, returns that join with the weak role.
+pub(super) fn as_weak_join(frame: &[u8]) -> Option<Bytes> {
+    match decode(frame.get(LENGTH..)?, MAX_MESSAGE_SIZE)? {
+        Message::WithRole(join, Role::Member | Role::Keeper) if is_join(&join) => {
+            encode(&Message::WithRole(join, Role::Weak), MAX_MESSAGE_SIZE)
+        }
+        _ => None,
+    }
 }
 
 /// The greatest value of `max_message_size`.

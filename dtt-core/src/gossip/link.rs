@@ -640,9 +640,22 @@ impl Link {
         self.message = Bytes::new();
         self.period = period;
         self.since_essential = None;
+        if peers.own_link().may_slow_down(&connection) {
+            self.state_weakness();
+        }
 
         let stream = async move { connection.open_uni().await };
         self.state = SendState::Opening(stream.boxed());
+    }
+
+    /// A join is queued before its dial, and only that dial's handshake shows that this node's link may be weak.
+    fn state_weakness(&mut self) {
+        for (frame, _) in self.queue.iter_mut().filter(|(_, kind)| *kind == Kind::Essential) {
+            if let Some(join) = frame::as_weak_join(frame) {
+                self.queued = self.queued - frame.len() + join.len();
+                *frame = join;
+            }
+        }
     }
 
     fn drop_stream(&mut self) {

@@ -32,8 +32,6 @@ impl Reading {
 pub(super) struct LinkMonitor {
     last_poll: Option<Instant>,
     last_readings: HashMap<EndpointId, Reading>,
-    /// Whether the topics were last told that the link is weak.
-    was_weak: bool,
 }
 
 impl LinkMonitor {
@@ -87,14 +85,12 @@ impl LinkMonitor {
 
         let mut verdicts = Vec::new();
         if finding.is_congested {
-            self.was_weak = true;
             verdicts.push(Verdict::LinkCongested);
         }
         if finding.needs_test && !peers.endpoint().mode().is_paused() {
             verdicts.push(Verdict::LinkQuiet);
         }
-        if self.was_weak && !peers.own_link().is_weak() {
-            self.was_weak = false;
+        if finding.has_recovered {
             verdicts.push(Verdict::LinkRecovered);
         }
         (verdicts, finding.probes)

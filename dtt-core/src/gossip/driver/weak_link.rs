@@ -6,7 +6,10 @@ use futures_util::FutureExt;
 use iroh::EndpointId;
 
 use super::{GossipDriver, frame};
-use crate::peers::Control;
+use crate::{
+    base::congestion::Congestion,
+    peers::{Control, Established},
+};
 
 impl GossipDriver {
     /// A topic that was opened after the link had become weak has not had that verdict.
@@ -45,19 +48,42 @@ impl GossipDriver {
     /// Returns whether a test has ended.
     pub(super) fn poll_link_test(&mut self, cx: &mut Context<'_>) -> bool {
         let has_ended = self.link_test.take_if(|test| test.poll_unpin(cx).is_ready()).is_some();
-        if has_ended && self.leaving.is_none() && self.common.peers.own_link().state().is_fast {
-            self.overlay.release_weak_neighbors();
+        if has_ended && self.leaving.is_none() {
+            if self.common.peers.own_link().state().is_fast {
+                self.overlay.release_weak_neighbors();
+            } else {
+                self.overlay.forward_withheld_joins();
+            }
             self.execute();
         }
         has_ended
     }
 
-    /// This node has a new neighbor.
-    pub(super) fn announce_weak_link(&mut self) {
+    pub(super) fn meet_over_own_link(&mut self, neighbor: EndpointId) {
         if self.common.peers.own_link().is_weak() {
             self.overlay.note_weak_link();
             self.overlay.note_new_neighbor();
             self.execute();
+        } else if self.may_be_only_far(&neighbor) {
+            self.test_link(neighbor);
+        }
+    }
+
+    /// Whether this node's dial was slow, and the path has shown no queue since. A burst ends the turns of a node that is just far away.
+    fn may_be_only_far(&self, neighbor: &EndpointId) -> bool {
+        let own_link = self.common.peers.own_link();
+        let Some(Established { connection, .. }) = self.common.peers.connection_to(neighbor) else { return false };
+        let is_clear = || connection.delays().is_some_and(|delays| delays.congestion() == Congestion::Clear);
+        // A short `sync` needs all of the link.
+        connection.is_client() && own_link.may_slow_down(&connection) && !own_link.is_syncing() && is_clear()
+    }
+
+    /// A neighbor with a fast link has released this node, and has not forwarded its join.
+    pub(super) fn take_anchor(&mut self) {
+        if self.common.peers.own_link().note_fast_neighbor() {
+            self.overlay.note_weak_link();
+        } else {
+            self.note_recovered_link();
         }
     }
 

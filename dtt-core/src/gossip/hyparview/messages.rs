@@ -89,7 +89,7 @@ impl<P: PeerIdentity> SwarmMessage<P> {
     }
 }
 
-pub(super) fn is_join<P: PeerIdentity>(message: &Message<P>) -> bool {
+pub(crate) fn is_join<P: PeerIdentity>(message: &Message<P>) -> bool {
     matches!(SwarmMessage::decode(message), Some(SwarmMessage::Join { .. }))
 }
 

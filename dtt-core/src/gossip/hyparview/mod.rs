@@ -34,7 +34,10 @@ use self::{
 use super::timers;
 use crate::base::platform::time::Instant;
 
-pub(crate) use self::leaves::{MAX_LEAVES, Output, Overlay, Role};
+pub(crate) use self::{
+    leaves::{MAX_LEAVES, Output, Overlay, Role},
+    messages::is_join,
+};
 
 /// HyParView's size of the active view. Its random walks fill no larger one.
 const USUAL_SLOTS: usize = 5;
@@ -345,7 +348,9 @@ impl<P: PeerIdentity> Swarm<P> {
         let silent: Vec<usize> = all().filter(|(_, it)| it.is_suspected).map(|(index, _)| index).collect();
         let is_new = |index: &usize| now.saturating_duration_since(self.neighbors[*index].since) < timers::NEWCOMER_AGE;
         let mut by_age: Vec<usize> = (0..self.neighbors.len()).collect();
-        by_age.sort_by_key(|index| self.neighbors[*index].since);
+        // A weak member needs seconds for a new neighbor, so it counts as the oldest.
+        by_age
+            .sort_by_key(|index| (!self.weakness.is_peer(&self.neighbors[*index].peer), self.neighbors[*index].since));
         // The older half always stays, or an early mass join would separate the first members. If all but one stayed, a few nodes would
         // displace each other forever.
         let (new, old): (Vec<usize>, Vec<usize>) = by_age.into_iter().skip(self.slots / 2).partition(is_new);

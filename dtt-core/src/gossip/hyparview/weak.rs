@@ -3,7 +3,7 @@
 //! The member's own judgment is not enough for that. A fast keeper whose neighbors are all weak sees a queue on every path too, and a
 //! neighbor may have no other way into the swarm. So the neighbors have to agree:
 //!
-//! 1. The weak member *announces* its weakness to each neighbor, as an empty shuffle reply with the role [`Role::Weak`].
+//! 1. The weak member *announces* its weakness to each neighbor, as a join or an empty shuffle reply with the role [`Role::Weak`].
 //! 2. A neighbor whose own link is fast *releases* the member. It sends a shuffle reply with its own role, which lists its other neighbors.
 //! 3. Among those that have released it, the member stays with the best one, its *anchor*. It leaves each other one that is a neighbor of
 //!    the anchor, or has enough neighbors of its own.
@@ -17,10 +17,7 @@ use iroh_gossip::proto::{
     topic::{InEvent, Message, OutEvent},
 };
 
-use super::{
-    LIST_LENGTH, Output, Overlay, Role, Swarm, USUAL_SLOTS,
-    messages::{Priority, SwarmMessage},
-};
+use super::{LIST_LENGTH, Output, Overlay, Role, Swarm, USUAL_SLOTS, messages::SwarmMessage};
 use crate::base::platform::time::Instant;
 
 /// The most weak peers that a node remembers.
@@ -39,6 +36,8 @@ pub(super) struct Weakness<P> {
     peers: Vec<P>,
     /// The neighbors among them that wait for this node's release.
     unreleased: Vec<P>,
+    /// The messages that would forward their joins.
+    withheld_joins: Vec<Output<P>>,
 }
 
 /// A neighbor's word that its link is fast.
@@ -52,7 +51,14 @@ struct Release<P> {
 
 impl<P> Default for Weakness<P> {
     fn default() -> Self {
-        Self { is_own: false, verdicts: 0, releases: Vec::new(), peers: Vec::new(), unreleased: Vec::new() }
+        Self {
+            is_own: false,
+            verdicts: 0,
+            releases: Vec::new(),
+            peers: Vec::new(),
+            unreleased: Vec::new(),
+            withheld_joins: Vec::new(),
+        }
     }
 }
 
@@ -61,6 +67,10 @@ impl<P: PeerIdentity> Weakness<P> {
         self.peers.retain(|other| *other != peer);
         self.peers.extend(is_weak.then_some(peer));
         self.peers.drain(..self.peers.len().saturating_sub(MAX_WEAK_PEERS));
+    }
+
+    pub(super) fn is_peer(&self, peer: &P) -> bool {
+        self.peers.contains(peer)
     }
 
     pub(super) fn note_lost_neighbor(&mut self, peer: &P) {
@@ -100,7 +110,9 @@ impl<P: PeerIdentity> Overlay<P> {
     pub(crate) fn receive(&mut self, from: P, message: Message<P>, theirs: Role, now: Instant) {
         let is_between_members = self.is_full_member() && self.swarm.is_neighbor(&from);
         match (SwarmMessage::decode(&message), theirs) {
-            (Some(SwarmMessage::ShuffleReply { .. }), Role::Weak) if is_between_members => self.take_announcement(from),
+            (Some(SwarmMessage::ShuffleReply { .. }), Role::Weak) if is_between_members => {
+                self.take_announcement(from);
+            }
             (Some(SwarmMessage::ShuffleReply { .. }), Role::Weak) => self.swarm.weakness.note_peer(from, true),
             (Some(SwarmMessage::ShuffleReply { peers }), Role::Member | Role::Keeper) if is_between_members => {
                 let others = peers.into_iter().map(|(peer, _)| peer).collect();
@@ -109,9 +121,8 @@ impl<P: PeerIdentity> Overlay<P> {
             (Some(SwarmMessage::Join { .. }), _) => {
                 self.swarm.weakness.note_peer(from, theirs == Role::Weak);
                 self.receive_with_role(from, message, theirs, now);
-                // Each member at which a forwarded join ends would dial the weak one.
-                if theirs == Role::Weak {
-                    self.outputs.retain(|output| !is_forwarded_join(output, &from));
+                if theirs == Role::Weak && self.swarm.is_neighbor(&from) {
+                    self.take_weak_join(from);
                 }
             }
             _ => self.receive_with_role(from, message, theirs, now),
@@ -131,12 +142,12 @@ impl<P: PeerIdentity> Overlay<P> {
         !self.swarm.weakness.releases.is_empty()
     }
 
-    /// A member with an anchor refuses those that only want to fill a slot. Returns whether the event was such a request.
+    /// A member with an anchor refuses those that want to fill a slot. One that has no other neighbor sends a join.
+    /// Returns whether the event was such a request.
     pub(super) fn refuses_neighbor(&mut self, event: &InEvent<P>) -> bool {
         let InEvent::RecvMessage(from, message) = event else { return false };
-        let is_optional =
-            || matches!(SwarmMessage::decode(message), Some(SwarmMessage::Neighbor { priority: Priority::Low, .. }));
-        let refuses = self.has_anchor() && !self.swarm.is_neighbor(from) && is_optional();
+        let is_request = || matches!(SwarmMessage::decode(message), Some(SwarmMessage::Neighbor { .. }));
+        let refuses = self.has_anchor() && !self.swarm.is_neighbor(from) && is_request();
         if refuses {
             self.announce_weakness_to(*from);
             self.send_plain(*from, &SwarmMessage::REFUSAL);
@@ -171,7 +182,7 @@ impl<P: PeerIdentity> Overlay<P> {
 
     /// The link is fast again. An ordinary join is forwarded, and so brings the usual neighbors.
     pub(crate) fn note_recovered_link(&mut self, now: Instant) {
-        if !std::mem::take(&mut self.swarm.weakness.is_own) {
+        if !std::mem::take(&mut self.swarm.weakness.is_own) && !self.has_anchor() {
             return;
         }
         self.swarm.weakness.verdicts = 0;
@@ -194,20 +205,43 @@ impl<P: PeerIdentity> Overlay<P> {
         self.outputs.extend(announcement.map(|message| Output::SendRepairable(peer, message, Role::Weak)));
     }
 
-    fn take_announcement(&mut self, from: P) {
+    /// Returns whether this node tests its link in order to release the neighbor.
+    fn take_announcement(&mut self, from: P) -> bool {
         let weakness = &mut self.swarm.weakness;
         weakness.note_peer(from, true);
         if weakness.is_own {
-            return;
+            return false;
         }
         if !weakness.unreleased.contains(&from) {
             weakness.unreleased.push(from);
         }
-        self.outputs.extend(self.swarm.ordinary_neighbors().next().map(Output::TestLink));
+
+        let Some(witness) = self.swarm.ordinary_neighbors().next() else { return false };
+        self.outputs.push(Output::TestLink(witness));
+        true
+    }
+
+    /// Each member at which a forwarded join ends would dial the weak one. But the path may be slow because of this node's link, and the
+    /// joiner then needs further neighbors. So the forwarded joins wait for the test of this node's link.
+    fn take_weak_join(&mut self, from: P) {
+        if self.take_announcement(from) {
+            let forwarded = self.outputs.extract_if(.., |output| is_forwarded_join(output, &from));
+            self.swarm.weakness.withheld_joins.extend(forwarded);
+        }
+    }
+
+    /// The test has not shown that this node's link is fast.
+    pub(crate) fn forward_withheld_joins(&mut self) {
+        for output in std::mem::take(&mut self.swarm.weakness.withheld_joins) {
+            if matches!(&output, Output::Swarm(OutEvent::SendMessage(to, _)) if self.swarm.is_neighbor(to)) {
+                self.outputs.push(output);
+            }
+        }
     }
 
     /// This node's link is fast, so it can be the anchor of the weak neighbors that have asked, or do without them.
     pub(crate) fn release_weak_neighbors(&mut self) {
+        self.swarm.weakness.withheld_joins.clear();
         let peers = self.swarm.ordinary_neighbors().take(LIST_LENGTH).map(|peer| (peer, None)).collect();
         let Some((release, role)) = SwarmMessage::ShuffleReply { peers }.encode().zip(self.role) else { return };
         for neighbor in std::mem::take(&mut self.swarm.weakness.unreleased) {
@@ -216,9 +250,6 @@ impl<P: PeerIdentity> Overlay<P> {
     }
 
     fn take_release(&mut self, release: Release<P>, now: Instant) {
-        if !self.swarm.weakness.is_own {
-            return;
-        }
         let releases = &mut self.swarm.weakness.releases;
         releases.retain(|other| other.neighbor != release.neighbor);
         releases.push(release);
@@ -315,6 +346,23 @@ mod tests {
         team.0[0].note_recovered_link(Instant::now());
         assert!(!team.0[0].has_anchor());
         assert!(matches!(team.0[0].take_outputs()[..], [Output::Send(2, _, Role::Member)]));
+    }
+
+    #[test]
+    fn a_weak_join_is_forwarded_only_if_the_link_of_its_receiver_is_not_known_to_be_fast() {
+        for (is_fast, forwarded) in [(true, 0), (false, 2)] {
+            let mut team = Team::new(&[Role::Member; 3]);
+            let contact = &mut team.0[0];
+            let join = SwarmMessage::Join { data: None }.encode().unwrap();
+            contact.receive(3, join, Role::Weak, Instant::now());
+            assert!(!contact.take_outputs().iter().any(|output| is_forwarded_join(output, &3)));
+
+            if is_fast {
+                contact.release_weak_neighbors();
+            }
+            contact.forward_withheld_joins();
+            assert_eq!(contact.take_outputs().iter().filter(|it| is_forwarded_join(it, &3)).count(), forwarded);
+        }
     }
 
     #[test]

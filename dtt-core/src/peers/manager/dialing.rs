@@ -13,10 +13,10 @@ use tracing::Instrument;
 use super::{Peers, peer_span};
 use crate::{
     base::{
-        overload::timeout_in_steps,
+        overload::{timeout_in_steps, with_lag},
         platform::HAS_UDP,
         task,
-        time::{Instant, timeout},
+        time::timeout,
     },
     peers::{
         dial_backoff::DialPriority,
@@ -69,7 +69,7 @@ impl Peers {
                 select! {
                     biased;
                     Ok(()) = paused.changed() => {}
-                    () = self.0.own_link.turn(peer) => return,
+                    () = self.turn_on_link(peer) => return,
                 }
                 let _ = paused.wait_for(|is_paused| !is_paused).await.map(drop);
             }
@@ -79,6 +79,10 @@ impl Peers {
             _ = self.connected(peer) => {}
             () = turn => {}
         }
+    }
+
+    async fn turn_on_link(&self, peer: EndpointId) {
+        self.0.own_link.turn(peer, || self.0.addresses.dialed_at(peer).len() as u32).await;
     }
 
     /// Dials a peer to which there is no connection, or shares the dial that is in progress. During its backoff, this fails at once.
@@ -112,18 +116,23 @@ impl Peers {
         }
     }
 
-    /// Lets the dial that begins now outlive callers that give up early.
+    /// Lets the dial that begins now outlive callers that give up early, unless a newer dial takes its place.
     fn prolong_dial(&self, peer: EndpointId) {
         let Some(dial) = self.with(&peer, |entry| entry.in_flight(DialRoute::Addresses)).flatten() else { return };
         let mut paused = self.endpoint().mode().watch_paused();
         let peers = self.clone();
         task::spawn(async move {
+            let is_replaced = |entry: &mut Entry| match entry.in_flight(DialRoute::Addresses) {
+                Some(newest) if newest.ptr_eq(&dial) => Continue(None),
+                _ => Break(()),
+            };
             select! {
                 biased;
                 () = peers.0.arrivals.closed() => {}
                 () = paused.wait_for(|is_paused| *is_paused).map(drop) => {}
                 _ = peers.connected(peer) => {}
-                _ = timeout(timers::MIN_DIAL_TIME, dial) => {}
+                () = peers.until(peer, is_replaced) => {}
+                _ = timeout(timers::MIN_DIAL_TIME, dial.clone()) => {}
             }
         });
     }
@@ -141,7 +150,7 @@ impl Peers {
             let has_newer = self.connection_to(&peer).is_some_and(|newest| newest.number > present.number);
             let peers = self.clone();
             let dial = async move {
-                peers.0.own_link.turn(peer).await;
+                peers.turn_on_link(peer).await;
                 peers.connect_again(peer, DialRoute::Addresses).await
             };
             has_newer || self.dial_by(peer, DialRoute::Addresses, || dial.boxed()).await
@@ -191,10 +200,10 @@ impl Peers {
 
     async fn handshake(&self, peer: EndpointId, route: DialRoute) -> bool {
         tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?route, "a dial begins");
-        let began = Instant::now();
         let tunnel = (route == DialRoute::Tunnel).then(|| tunnels::address(&peer));
         let dial =
             timeout_in_steps(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
+        let dial = with_lag(dial);
         pin!(dial);
 
         let mut early = None;
@@ -204,13 +213,14 @@ impl Peers {
                 self.queue_hole_punch(Step::Introduce(peer));
             }
         }
-        let outcome = if let Some(early) = early { early } else { dial.await };
+        let (outcome, lag) = if let Some(early) = early { early } else { dial.await };
 
         let addresses = || show_addresses(self.0.addresses.dialed_at(peer));
         match outcome {
             Ok(Ok(connection)) => {
                 if route == DialRoute::Addresses && self.established().is_empty() {
-                    self.0.own_link.note_first_handshake(began.elapsed(), connection.round_trip().unwrap_or_default());
+                    let round_trip = connection.round_trip().unwrap_or_default();
+                    self.0.own_link.note_first_handshake(round_trip.saturating_sub(lag));
                 }
                 if let Some((established, dialed)) = self.take(connection).zip(self.0.dialed.get()) {
                     // The receiver ends with the node.

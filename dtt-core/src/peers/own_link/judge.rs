@@ -39,6 +39,8 @@ pub(in crate::peers) struct Sample {
 pub(in crate::peers) struct Finding {
     /// The link is weak and has a queue. This is repeated each second.
     pub(in crate::peers) is_congested: bool,
+    /// The link was weak, and is no longer.
+    pub(in crate::peers) has_recovered: bool,
     /// The link is weak and quiet, and should be tested.
     pub(in crate::peers) needs_test: bool,
     /// The peers whose round trips are too old to decide.
@@ -48,6 +50,8 @@ pub(in crate::peers) struct Finding {
 #[derive(Debug, Default)]
 pub(super) struct Judge {
     weakness: Option<Weakness>,
+    /// Whether the weakness has ended since the last poll.
+    has_recovered: bool,
     /// The polls in a row that have shown a queue on all paths.
     signs: u32,
     /// When a poll last showed a queue that may be on this link, and how long that queue was.
@@ -118,14 +122,28 @@ impl Judge {
         self.connected_at = Some(now);
     }
 
-    /// Returns whether the handshake has shown a queue. Distance alone makes the round trip long, and a NAT or a loss only the rest.
-    pub(super) fn note_first_handshake(&mut self, now: Instant, took: Duration, round_trip: Duration) -> bool {
-        let queue = round_trip.min(took.saturating_sub(round_trip));
-        let has_queue = queue > LONG_QUEUE && !self.is_overloaded(now);
-        if has_queue {
-            self.queue = Some((now, queue));
+    /// Returns whether the link may be weak. A handshake's two full packets take 300 ms at 8 kB/s, but distance can cost as much. Waiting
+    /// for better evidence would let the next handshakes begin, so the link counts as full until a burst or a later connection shows room.
+    pub(super) fn note_first_handshake(&mut self, now: Instant, round_trip: Duration) -> bool {
+        let is_suspicious = round_trip > LONG_QUEUE && !self.is_overloaded(now) && !self.state(now).is_fast;
+        if is_suspicious {
+            self.queue = Some((now, round_trip));
         }
-        has_queue
+        is_suspicious
+    }
+
+    /// The other end of a slow path has shown that its own link is fast, so the queue was on this link. Returns whether the link is weak.
+    pub(super) fn note_fast_neighbor(&mut self, now: Instant) -> bool {
+        if self.is_tight(now) {
+            self.become_weak(now);
+        }
+        self.is_weak()
+    }
+
+    fn become_weak(&mut self, now: Instant) {
+        self.weakness.get_or_insert(Weakness { reported_at: None, tests: 0, tested_at: now });
+        self.fast_at = None;
+        self.has_recovered = false;
     }
 
     pub(super) fn observe(&mut self, now: Instant, samples: &[Sample], is_late: bool) -> Finding {
@@ -154,14 +172,14 @@ impl Judge {
         } else {
             self.signs = 0;
         }
-        if self.signs >= SIGNS && !self.is_weak() {
-            self.weakness = Some(Weakness { reported_at: None, tests: 0, tested_at: now });
-            self.fast_at = None;
+        if self.signs >= SIGNS {
+            self.become_weak(now);
         }
 
         let needs_witnesses = is_suspicious && (queued.len() > 1 || self.is_weak());
         Finding {
             is_congested: self.take_report(now),
+            has_recovered: std::mem::take(&mut self.has_recovered),
             needs_test: !samples.is_empty() && self.take_test(now),
             probes: self.probes(samples, &refuting, needs_witnesses),
         }
@@ -241,7 +259,7 @@ impl Judge {
     }
 
     pub(super) fn forget_weakness(&mut self) {
-        self.weakness = None;
+        self.has_recovered |= self.weakness.take().is_some();
         self.queue = None;
         self.signs = 0;
     }

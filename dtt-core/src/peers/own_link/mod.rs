@@ -21,7 +21,8 @@ pub(super) use self::judge::{Finding, Sample};
 use self::{judge::Judge, turns::Turns};
 use super::timers;
 use crate::base::{
-    congestion::LinkState,
+    congestion::{LONG_QUEUE, LinkState},
+    connection::Connection,
     sync::Unpoisoned,
     time::{Instant, sleep},
 };
@@ -78,20 +79,35 @@ impl OwnLink {
         self.lock().is_tight()
     }
 
+    /// Whether a connection is slow, and this node's link may be the cause. Only the peer can rule out that its own link is.
+    pub(crate) fn may_slow_down(&self, connection: &Connection) -> bool {
+        self.is_tight() && connection.round_trip() > Some(LONG_QUEUE)
+    }
+
+    /// That peer has shown that its link is fast. Returns whether this node's link is weak.
+    pub(crate) fn note_fast_neighbor(&self) -> bool {
+        self.lock().judge.note_fast_neighbor(Instant::now())
+    }
+
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.lock().turns.is_syncing()
+    }
+
     /// How long a handshake may take that would get `limit` on an empty link.
     pub(crate) fn patience(&self, limit: Duration) -> Duration {
         self.lock().patience(limit)
     }
 
     /// Waits until a peer may be dialed. A caller with a timeout calls this first, so that the wait does not count as the peer's silence.
-    pub(crate) async fn turn(&self, peer: EndpointId) {
+    pub(crate) async fn turn(&self, peer: EndpointId, addresses: impl Fn() -> u32) {
         if self.lock().admits(peer) {
             return;
         }
 
         let own_turn = async {
             let _first = self.waiting.lock().await;
-            while !self.lock().try_dial(peer) {
+            let addresses = addresses();
+            while !self.lock().try_dial(peer, addresses) {
                 sleep(timers::TURN_POLL_INTERVAL).await;
             }
         };
@@ -124,9 +140,9 @@ impl OwnLink {
     }
 
     /// A node without a connection knows nothing about its link, and dials many peers at once. The first answer is the first evidence.
-    pub(super) fn note_first_handshake(&self, took: Duration, round_trip: Duration) {
+    pub(super) fn note_first_handshake(&self, round_trip: Duration) {
         let state = &mut *self.lock();
-        if state.judge.note_first_handshake(Instant::now(), took, round_trip) && state.is_tight() {
+        if state.judge.note_first_handshake(Instant::now(), round_trip) && state.is_tight() {
             self.crowded.notify_waiters();
         }
     }
@@ -158,7 +174,13 @@ impl OwnLink {
 
     /// Takes in one poll of the connections. `is_late` says that the processor is overloaded.
     pub(super) fn observe(&self, samples: &[Sample], is_late: bool) -> Finding {
-        self.lock().judge.observe(Instant::now(), samples, is_late)
+        let state = &mut *self.lock();
+        let was_tight = state.is_tight();
+        let finding = state.judge.observe(Instant::now(), samples, is_late);
+        if state.is_tight() && !was_tight {
+            self.crowded.notify_waiters();
+        }
+        finding
     }
 
     /// When a weak link is tested next, even if no topic sends anything.
@@ -209,8 +231,8 @@ impl State {
         timers::DIAL_TIMEOUT.min(limit + queue * QUEUES_PER_HANDSHAKE)
     }
 
-    fn try_dial(&mut self, peer: EndpointId) -> bool {
+    fn try_dial(&mut self, peer: EndpointId, addresses: u32) -> bool {
         let silence = self.patience(timers::SILENT_DIAL_TURN);
-        self.admits(peer) || self.turns.try_dial(Instant::now(), peer, self.busy_at(), silence)
+        self.admits(peer) || self.turns.try_dial(Instant::now(), (peer, addresses), self.busy_at(), silence)
     }
 }

@@ -98,19 +98,36 @@ fn a_weak_link_is_tested_only_while_it_is_quiet_and_ever_more_rarely() {
 }
 
 #[test]
-fn a_first_handshake_shows_a_queue_but_neither_a_distance_nor_a_loss_does() {
-    for (took, round_trip, has_queue) in [(1500, 700, true), (720, 700, false), (3100, 80, false)] {
+fn a_slow_first_handshake_makes_the_link_weak_only_with_a_fast_neighbor_and_without_a_fast_burst() {
+    for (round_trip, is_fast, is_weak) in [(251, false, true), (250, false, false), (251, true, false)] {
         let mut polls = Polls::new();
-        assert_eq!(polls.judge.note_first_handshake(polls.now, ms(took), ms(round_trip)), has_queue);
-        assert_eq!(polls.judge.is_tight(polls.now), has_queue);
+        assert_eq!(polls.judge.note_first_handshake(polls.now, ms(round_trip)), round_trip > 250);
+        assert_eq!(polls.judge.is_tight(polls.now), round_trip > 250);
+        assert!(!polls.judge.is_weak());
+
+        if is_fast {
+            polls.judge.note_fast(polls.now);
+        }
+        assert_eq!(polls.judge.note_fast_neighbor(polls.now), is_weak);
     }
+}
+
+#[test]
+fn a_recovery_is_reported_once_even_if_no_poll_has_seen_the_weakness() {
+    let mut polls = Polls::new();
+    polls.judge.note_first_handshake(polls.now, ms(400));
+    polls.judge.note_fast_neighbor(polls.now);
+    polls.judge.note_fast(polls.now);
+
+    let findings = polls.run(2, &[400], 0, false);
+    assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.has_recovered)), [true, false]);
 }
 
 #[test]
 fn a_dial_waits_for_a_second_of_silence_or_of_room_but_not_for_more_than_eight() {
     let (mut turns, begin) = (Turns::default(), Instant::now());
     let dials = |turns: &mut Turns, name, at, queued_at: Option<u64>| {
-        turns.try_dial(begin + ms(at), peer(name), queued_at.map(|at| begin + ms(at)), ms(1000))
+        turns.try_dial(begin + ms(at), (peer(name), 1), queued_at.map(|at| begin + ms(at)), ms(1000))
     };
     assert!(dials(&mut turns, 1, 0, None));
     assert!(!dials(&mut turns, 2, 999, None));
@@ -128,9 +145,9 @@ fn a_dial_waits_for_a_second_of_silence_or_of_room_but_not_for_more_than_eight()
 #[test]
 fn a_node_that_dials_dead_peers_can_still_be_dialed() {
     let (mut turns, begin) = (Turns::default(), Instant::now());
-    assert!(turns.try_dial(begin, peer(1), None, ms(1000)));
+    assert!(turns.try_dial(begin, (peer(1), 1), None, ms(1000)));
     assert!(!turns.try_urgent(begin + ms(500), None, None));
-    assert!(turns.try_dial(begin + ms(1000), peer(2), None, ms(1000)));
+    assert!(turns.try_dial(begin + ms(1000), (peer(2), 1), None, ms(1000)));
     assert!(turns.try_urgent(begin + ms(1500), None, None));
 }
 
@@ -140,7 +157,7 @@ fn the_first_turn_after_a_suspension_goes_to_the_busiest_peer() {
     turns.busiest = Some(peer(7));
     turns.note_resumption(now);
     assert!(turns.is_of(peer(7)));
-    assert!(!turns.try_dial(now, peer(1), None, ms(1000)));
+    assert!(!turns.try_dial(now, (peer(1), 1), None, ms(1000)));
     assert!(!turns.try_urgent(now, None, None));
 }
 
@@ -162,20 +179,36 @@ fn sixteen_dead_peers_hold_up_a_dial_for_less_than_six_seconds() {
     let (mut turns, begin) = (Turns::default(), Instant::now());
     let mut dialed = 0;
     for at in (0..6000).step_by(100) {
-        dialed += u8::from(turns.try_dial(begin + ms(at), peer(dialed), None, ms(1000)));
+        dialed += u8::from(turns.try_dial(begin + ms(at), (peer(dialed), 1), None, ms(1000)));
     }
     assert!(dialed > 16, "{dialed}");
+}
+
+/// Each address gets 2,400 bytes four times.
+#[test]
+fn unanswered_dials_of_peers_with_three_addresses_settle_at_8_kb_a_second() {
+    let (mut turns, begin) = (Turns::default(), Instant::now());
+    let mut dials_in = |milliseconds: std::ops::Range<u64>| {
+        let dials = |at: &u64| turns.try_dial(begin + ms(*at), (peer(1), 3), None, ms(1000));
+        milliseconds.step_by(100).filter(dials).count()
+    };
+    assert_eq!(dials_in(0..5000), 6);
+    assert_eq!(dials_in(5000..12_000), 2);
+    assert_eq!(dials_in(12_000..48_000) * 3 * 2400 * 4, 36 * 8000);
+    assert_eq!(dials_in(70_000..75_000), 6, "a later run begins quickly again");
 }
 
 #[test]
 fn a_sync_takes_turns_only_after_one_that_a_crowd_or_a_transfer_has_cut_short() {
     let (mut turns, now) = (Turns::default(), Instant::now());
-    let syncs = [(true, 5, false), (true, 5, true), (false, 1, true), (false, 2, true), (true, 5, false)];
-    for (are_waived, connections, has_timed_out) in syncs {
+    let syncs = [(true, 0, false), (true, 0, true), (false, 0, true), (false, 1, true), (true, 0, false)];
+    for (are_waived, later_turns, has_timed_out) in syncs {
         turns.begin_sync();
         turns.note_resumption(now);
         assert_eq!(turns.are_waived(now), are_waived);
-        (0..connections).for_each(|_| turns.note_connection(now));
+        // The second connection is a peer's own dial.
+        (0..2).for_each(|_| turns.note_connection(now));
+        (0..later_turns).for_each(|_| assert!(turns.try_dial(now + ms(1000), (peer(1), 1), None, ms(1000))));
         turns.end_sync(has_timed_out, false);
     }
 

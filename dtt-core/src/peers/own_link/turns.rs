@@ -10,7 +10,8 @@
 //! | 12 s | The photo is through. The third dial begins a second later, and so on. |
 //!
 //! If the first keeper is down, its dial goes on, but the second one begins after a second. Further dials follow more quickly until one is
-//! answered, so that many dead keepers do not hold up a living one.
+//! answered, so that many dead keepers do not hold up a living one. A node without a connection cannot see its queue, so their pace follows
+//! from the bytes that they send. Otherwise the repeated packets of those dials would keep any answer from getting through.
 //!
 //! A short `sync` with nothing to transfer needs all its keepers at once. So a `sync` that wakes the node dials them together, unless the
 //! last one has run out of time in a way that turns could have helped.
@@ -21,6 +22,11 @@ use iroh::EndpointId;
 
 use crate::{base::time::Instant, peers::timers};
 
+/// Unanswered dials of so many addresses in a row follow each other at the pace of their first packets alone.
+const QUICK_ADDRESSES: u32 = 16;
+/// A dial sends its first packets at once, and again after 1, 3 and 7 s.
+const FLIGHTS_PER_DIAL: u32 = 4;
+
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     /// The peer that was dialed last, and when its turn began.
@@ -29,20 +35,30 @@ pub(super) struct Turns {
     connected_at: Option<Instant>,
     /// When an own dial last began to keep the dials of others out.
     reserved_at: Option<Instant>,
-    /// Whether the last turn has followed a dial that had no answer.
-    follows_silence: bool,
-    /// Whether the next `sync` that wakes the node takes turns from the start, and whether a `sync` is running.
-    needs_turns: bool,
-    is_syncing: bool,
-    /// Whether the last `sync` has timed out in the middle of a transfer, and whether the present one takes turns for that reason.
-    has_cut_transfer: bool,
-    are_forced: bool,
-    /// Until when the dials of the present `sync` need no turn.
-    waived_until: Option<Instant>,
-    /// The connections since the node has woken up.
-    connections: u32,
+    /// The addresses of the last dial, and those of the unanswered dials before it.
+    dialed_addresses: u32,
+    silent_addresses: u32,
+    /// How the running `sync` dials, and how the next one will if it wakes the node.
+    sync: Option<SyncDials>,
+    next_sync: SyncDials,
+    /// When the node last woke up.
+    resumed_at: Option<Instant>,
+    /// Whether a dial has had its turn after a connection, since the node has woken up.
+    has_second_turn: bool,
     /// The peer with which the most bytes were exchanged, as of the last poll.
     pub(super) busiest: Option<EndpointId>,
+}
+
+/// When the dials of a `sync` take turns.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum SyncDials {
+    /// Not within its first second.
+    #[default]
+    Together,
+    /// If the link is tight, as all other dials do.
+    Ordinary,
+    /// On any link, since the last `sync` has timed out in the middle of a transfer.
+    InTurns,
 }
 
 impl Turns {
@@ -51,30 +67,36 @@ impl Turns {
     }
 
     pub(super) fn are_waived(&self, now: Instant) -> bool {
-        self.waived_until.is_some_and(|until| now < until)
+        let has_just_resumed = self.resumed_at.is_some_and(|at| now < at + timers::SILENT_DIAL_TURN);
+        self.sync == Some(SyncDials::Together) && has_just_resumed
     }
 
     /// A link need not be weak for a few handshakes to take most of a short `sync`.
     pub(super) fn are_forced(&self) -> bool {
-        self.are_forced
+        self.sync == Some(SyncDials::InTurns)
+    }
+
+    pub(super) fn is_syncing(&self) -> bool {
+        self.sync.is_some()
     }
 
     pub(super) fn begin_sync(&mut self) {
-        self.is_syncing = true;
+        self.sync.get_or_insert(SyncDials::Ordinary);
     }
 
-    /// If a `sync` with turns has got to a second connection, then no transfer has kept the link busy.
+    /// If a `sync` with turns has got to a second one, then no transfer has kept the link busy.
     pub(super) fn end_sync(&mut self, has_timed_out: bool, is_transferring: bool) {
-        let was_waived = self.waived_until.take().is_some();
-        self.needs_turns = has_timed_out && (was_waived || self.connections < 2);
-        self.has_cut_transfer = self.needs_turns && is_transferring;
-        self.are_forced = false;
-        self.is_syncing = false;
+        let was_waived = self.sync.take() == Some(SyncDials::Together);
+        let needs_turns = has_timed_out && (was_waived || !self.has_second_turn);
+        self.next_sync = match (needs_turns, is_transferring) {
+            (false, _) => SyncDials::Together,
+            (true, false) => SyncDials::Ordinary,
+            (true, true) => SyncDials::InTurns,
+        };
     }
 
     pub(super) fn note_connection(&mut self, now: Instant) {
         self.connected_at = Some(now);
-        self.connections = self.connections.saturating_add(1);
         self.dialed = None;
     }
 
@@ -83,29 +105,37 @@ impl Turns {
         self.dialed = self.busiest.map(|peer| (peer, now));
         self.reserved_at = Some(now);
         self.connected_at = None;
-        self.connections = 0;
-        self.follows_silence = false;
-        self.are_forced = self.is_syncing && self.has_cut_transfer;
-        self.waived_until = (self.is_syncing && !self.needs_turns).then(|| now + timers::SILENT_DIAL_TURN);
+        self.has_second_turn = false;
+        self.dialed_addresses = 1;
+        self.silent_addresses = 0;
+        self.resumed_at = Some(now);
+        self.sync = self.sync.map(|_| self.next_sync);
     }
 
     /// Begins a dial's turn, if the last dial has been answered or has been silent for `silence`, and the link has rested.
     pub(super) fn try_dial(
         &mut self,
         now: Instant,
-        peer: EndpointId,
+        (peer, addresses): (EndpointId, u32),
         busy_at: Option<Instant>,
         silence: Duration,
     ) -> bool {
         // Behind NATs, every dial is unanswered at first. Their first packets alone can fill a weak link.
         let has_room = busy_at.is_none_or(|at| now >= at + timers::LINK_QUIET_TIME);
-        let silence = if self.follows_silence && has_room { timers::FURTHER_SILENT_TURN } else { silence };
+        let least = if self.silent_addresses > 0 && has_room { Duration::ZERO } else { silence };
+        let flights = if self.silent_addresses < QUICK_ADDRESSES { 1 } else { FLIGHTS_PER_DIAL };
+        let silence = least.max(timers::FIRST_FLIGHT_TIME * flights * self.dialed_addresses).min(timers::DIAL_TIMEOUT);
         let is_dialing = self.dialed.is_some_and(|(_, began)| now < began + silence);
         if is_dialing || self.is_resting(now, busy_at, timers::MAX_TURN_WAIT) {
             return false;
         }
 
-        self.follows_silence = self.dialed.replace((peer, now)).is_some();
+        let follows_silence = self.dialed.is_some_and(|(_, began)| now < began + silence + timers::DIAL_TIMEOUT);
+        self.silent_addresses =
+            if follows_silence { self.silent_addresses.saturating_add(self.dialed_addresses) } else { 0 };
+        self.dialed = Some((peer, now));
+        self.dialed_addresses = addresses.max(1);
+        self.has_second_turn |= self.connected_at.is_some();
         // If each dial did this, a node that dials many dead peers could not be reached at all.
         if self.reserved_at.is_none_or(|at| now >= at + timers::MAX_URGENT_TURN_WAIT) {
             self.reserved_at = Some(now);

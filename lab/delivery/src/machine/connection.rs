@@ -38,6 +38,8 @@ use super::{
 
 /// iroh's idle timeout of a path.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time between the probes of a silent peer. It doubles in QUIC, but only their presence matters here.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// 100 Mbit/s.
 const PER_BYTE: Duration = Duration::from_nanos(80);
 /// Bytes that a stream sends in one turn on a slow link. QUIC puts small writes into one packet, so those of one instant share a turn.
@@ -161,7 +163,11 @@ impl Side {
                 self.written.notified().await;
                 continue;
             }
-            _ = changed.wait_for(|()| self.socket.reaches(&from.socket, self.is_tunneled)).await;
+            // QUIC goes on probing a peer that acknowledges nothing.
+            let is_reached = |(): &()| self.socket.reaches(&from.socket, self.is_tunneled);
+            while timeout(PROBE_INTERVAL, changed.wait_for(is_reached)).await.is_err() {
+                lock(&from.counters).sent += 1;
+            }
             for line in self.weak_lines(&from) {
                 line.wait_for_room().await;
             }

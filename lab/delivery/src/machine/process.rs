@@ -137,9 +137,12 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
             let is_direct = client.knock(&server) && client.reaches(&server, false);
             // A carrier's NAT drops a packet before it reaches the phone's downlink.
             let last = if is_direct || is_tunneled { server.machine } else { NO_MACHINE };
-            pass_handshake(network, client.machine, last, FIRST_FLIGHT_BYTES).await;
+            let is_dropped = network.weak_lines(client.machine, last).iter().any(|line| line.overflows());
+            if !is_dropped {
+                pass_handshake(network, client.machine, last, FIRST_FLIGHT_BYTES).await;
+            }
             let is_filtered = || lock(&server.state).dial_filter.as_ref().is_some_and(|admits| !admits.0());
-            is_ignored = is_direct && !is_tunneled && is_filtered();
+            is_ignored = is_dropped || (is_direct && !is_tunneled && is_filtered());
             if (is_direct || is_tunneled) && !is_ignored {
                 pass_handshake(network, server.machine, client.machine, PACKET).await;
                 first_queue = began.elapsed();
@@ -159,6 +162,7 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
                 lock(&client.state).connections.push(client_end.downgrade());
                 lock(&server.state).connections.push(server_end.downgrade());
                 client_end.set_first_queue(first_queue);
+                server_end.set_first_queue(first_queue);
                 server.accepted.push(server_end);
                 tokio::spawn(probe_paths(network.clone(), client.machine, server.machine));
                 lock(&network.state).traffic.connections += 1;

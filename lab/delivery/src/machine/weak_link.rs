@@ -84,6 +84,11 @@ impl Line {
         2 * self.weakness.queue
     }
 
+    /// Whether a dial's first packets are dropped. No congestion control holds those back.
+    pub(super) fn overflows(&self) -> bool {
+        self.queued() > self.full_queue()
+    }
+
     /// The bytes of all packets so far.
     pub(super) fn carried(&self) -> usize {
         *lock(&self.carried)

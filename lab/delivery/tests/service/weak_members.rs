@@ -3,7 +3,7 @@
 use dtt_core::{Event, Events};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{machine::Nat, script::*, world::*};
+use crate::{fleet::found_without_dht, machine::Nat, script::*, world::*};
 
 const RATE: u32 = 8_000;
 const PHOTO_BYTES: usize = 120_000;
@@ -128,6 +128,65 @@ fn a_photo_crosses_a_weak_link_during_a_chat_in_a_large_team() {
             );
             assert!(upload.max(download) < 4.0 * PHOTO_SECONDS);
             team.end();
+        }
+    });
+}
+
+#[test]
+fn nobody_dials_a_member_that_has_joined_over_a_weak_link() {
+    simulate_seeds(1..4, async |mut world| {
+        let team = Team::new(&mut world, TWELVE, RATE).await;
+        let mut events = team.phone.topic.subscribe();
+        let ends_at = Instant::now() + seconds(30.0);
+        while let Ok(event) = timeout_at(ends_at, events.next()).await {
+            assert!(!matches!(event, Some(Event::NeighborUp(peer)) if peer != team.others[0].id()));
+        }
+    });
+}
+
+/// Its first handshake is as slow as that of a weak member.
+#[test]
+fn a_far_member_with_a_fast_link_gets_its_neighbors_within_seconds() {
+    simulate_seeds(1..4, async |mut world| {
+        let team = Team::new(&mut world, TWELVE, 10_000_000).await;
+        let machine = Machine::new(&mut world);
+        machine.set_distance(seconds(0.15));
+        let far = machine.start().await.meet_with(&team.others[0], Default::default()).await;
+        sleep(seconds(4.0)).await;
+        assert!(far.topic.neighbors().len() >= 3, "{}", far.topic.neighbors().len());
+    });
+}
+
+/// Their first handshakes are slow too, and no DHT introduces them to each other.
+#[test]
+fn fast_members_that_join_through_a_weak_keeper_become_each_others_neighbors() {
+    simulate_seeds(1..4, async |mut world| {
+        let (machine, keeper) = found_without_dht(&mut world).await;
+        machine.set_weak_link(RATE, 1.0);
+        let mut members = Vec::new();
+        for _ in 0..6 {
+            members.push(world.peer().await.meet(&keeper).await);
+            sleep(seconds(10.0)).await;
+        }
+        sleep(seconds(60.0)).await;
+
+        let took = deliver_photo(&members[0], &members[1..]).await;
+        assert!(took < 2.0, "{took}");
+    });
+}
+
+/// The first readers that dial the phone find its link busy with the new neighbor.
+#[test]
+fn nobody_misses_the_backlog_of_a_weak_author_that_connects_anew() {
+    simulate_seeds(1..5, async |mut world| {
+        let team = Team::settled(&mut world).await;
+        let subscriptions: Vec<Events> = team.others.iter().map(|member| member.topic.subscribe()).collect();
+        team.phone.publish(numbered(1..41, 5000)).await;
+        sleep(seconds(15.0)).await;
+        team.phone.set_suspended(true).await;
+        team.phone.set_suspended(false).await;
+        for mut events in subscriptions {
+            receives(&mut events, 1..41).await;
         }
     });
 }

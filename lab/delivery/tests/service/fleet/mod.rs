@@ -42,7 +42,7 @@ fn are_leaves_of(host: &Member, leaves: &[Member]) -> bool {
 }
 
 /// The first keeper of a topic without a DHT, and its machine.
-async fn found_without_dht(world: &mut World) -> (Machine, Member) {
+pub(crate) async fn found_without_dht(world: &mut World) -> (Machine, Member) {
     let machine = Machine::new(world);
     machine.network.disturb_dht();
     let keeper = machine.found().await;
