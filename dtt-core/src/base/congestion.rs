@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// A round trip that exceeds the least one by less than this shows no queue. It covers a delayed acknowledgment, and a radio's jitter.
-const JITTER: Duration = Duration::from_millis(100);
+pub(crate) const JITTER: Duration = Duration::from_millis(100);
 /// A round trip shows a queue if it exceeds twice the least one by this. One lost packet alone costs less.
 pub(crate) const LONG_QUEUE: Duration = Duration::from_millis(250);
 

@@ -6,10 +6,7 @@ use futures_util::FutureExt;
 use iroh::EndpointId;
 
 use super::{GossipDriver, frame};
-use crate::{
-    base::congestion::Congestion,
-    peers::{Control, Established},
-};
+use crate::peers::Control;
 
 impl GossipDriver {
     /// A topic that was opened after the link had become weak has not had that verdict.
@@ -60,22 +57,15 @@ impl GossipDriver {
     }
 
     pub(super) fn meet_over_own_link(&mut self, neighbor: EndpointId) {
+        // The neighbor's release may come before the next poll.
+        if let Some(delays) = self.common.peers.connection_to(&neighbor).and_then(|it| it.connection.delays()) {
+            self.common.peers.own_link().note_round_trips(neighbor, &delays);
+        }
         if self.common.peers.own_link().is_weak() {
             self.overlay.note_weak_link();
             self.overlay.note_new_neighbor();
             self.execute();
-        } else if self.may_be_only_far(&neighbor) {
-            self.test_link(neighbor);
         }
-    }
-
-    /// Whether this node's dial was slow, and the path has shown no queue since. A burst ends the turns of a node that is just far away.
-    fn may_be_only_far(&self, neighbor: &EndpointId) -> bool {
-        let own_link = self.common.peers.own_link();
-        let Some(Established { connection, .. }) = self.common.peers.connection_to(neighbor) else { return false };
-        let is_clear = || connection.delays().is_some_and(|delays| delays.congestion() == Congestion::Clear);
-        // A short `sync` needs all of the link.
-        connection.is_client() && own_link.may_slow_down(&connection) && !own_link.is_syncing() && is_clear()
     }
 
     /// A neighbor with a fast link has released this node, and has not forwarded its join.

@@ -82,7 +82,9 @@ impl Peers {
     }
 
     async fn turn_on_link(&self, peer: EndpointId) {
-        self.0.own_link.turn(peer, || self.0.addresses.dialed_at(peer).len() as u32).await;
+        // A connection shows when the dials cause a queue. Only a node without one has to go by their number of packets.
+        let addresses = || if self.established().is_empty() { self.0.addresses.dialed_at(peer).len() } else { 1 };
+        self.0.own_link.turn(peer, || addresses() as u32).await;
     }
 
     /// Dials a peer to which there is no connection, or shares the dial that is in progress. During its backoff, this fails at once.
@@ -220,7 +222,7 @@ impl Peers {
             Ok(Ok(connection)) => {
                 if route == DialRoute::Addresses && self.established().is_empty() {
                     let round_trip = connection.round_trip().unwrap_or_default();
-                    self.0.own_link.note_first_handshake(round_trip.saturating_sub(lag));
+                    self.0.own_link.note_first_handshake(peer, round_trip.saturating_sub(lag));
                 }
                 if let Some((established, dialed)) = self.take(connection).zip(self.0.dialed.get()) {
                     // The receiver ends with the node.

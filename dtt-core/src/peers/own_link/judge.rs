@@ -11,7 +11,7 @@ use iroh::EndpointId;
 
 use crate::{
     base::{
-        congestion::{Delays, LONG_QUEUE, LinkState, SLOW_BYTES_PER_SECOND},
+        congestion::{Congestion, Delays, JITTER, LONG_QUEUE, LinkState, SLOW_BYTES_PER_SECOND},
         silence::is_progress,
         time::Instant,
     },
@@ -56,6 +56,8 @@ pub(super) struct Judge {
     signs: u32,
     /// When a poll last showed a queue that may be on this link, and how long that queue was.
     queue: Option<(Instant, Duration)>,
+    /// The peer and the time of a first handshake that has counted as a queue.
+    slow_handshake: Option<(EndpointId, Instant)>,
     /// The bytes that the recent polls have counted: received and sent.
     traffic: VecDeque<(Instant, u64, u64)>,
     connected_at: Option<Instant>,
@@ -123,13 +125,26 @@ impl Judge {
     }
 
     /// Returns whether the link may be weak. A handshake's two full packets take 300 ms at 8 kB/s, but distance can cost as much. Waiting
-    /// for better evidence would let the next handshakes begin, so the link counts as full until a burst or a later connection shows room.
-    pub(super) fn note_first_handshake(&mut self, now: Instant, round_trip: Duration) -> bool {
+    /// for better evidence would let the next handshakes begin, so the link counts as full until the next round trips tell.
+    pub(super) fn note_first_handshake(&mut self, now: Instant, peer: EndpointId, round_trip: Duration) -> bool {
         let is_suspicious = round_trip > LONG_QUEUE && !self.is_overloaded(now) && !self.state(now).is_fast;
         if is_suspicious {
             self.queue = Some((now, round_trip));
+            self.slow_handshake = (!self.is_weak()).then_some((peer, now));
         }
         is_suspicious
+    }
+
+    /// On a weak link, a round trip depends on the size of its packets and on the queue. If those after a slow handshake take just as long
+    /// as that one, the peer is only far away.
+    pub(super) fn note_round_trips(&mut self, now: Instant, peer: EndpointId, delays: &Delays) {
+        let Some((began, first)) = self.queue.filter(|(at, _)| self.slow_handshake == Some((peer, *at))) else {
+            return;
+        };
+        let is_new = delays.age + first / 2 < now - began;
+        if is_new && first < delays.least + JITTER / 2 && delays.congestion() == Congestion::Clear {
+            self.forget_weakness();
+        }
     }
 
     /// The other end of a slow path has shown that its own link is fast, so the queue was on this link. Returns whether the link is weak.
@@ -150,6 +165,9 @@ impl Judge {
         let rate = self.add_traffic(now, samples);
         if rate >= RECOVERY_FACTOR * SLOW_BYTES_PER_SECOND {
             self.forget_weakness();
+        }
+        for sample in samples {
+            self.note_round_trips(now, sample.peer, &sample.delays);
         }
         if is_late {
             self.overloaded_at = Some(now);

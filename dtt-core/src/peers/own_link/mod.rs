@@ -21,7 +21,7 @@ pub(super) use self::judge::{Finding, Sample};
 use self::{judge::Judge, turns::Turns};
 use super::timers;
 use crate::base::{
-    congestion::{LONG_QUEUE, LinkState},
+    congestion::{Delays, LONG_QUEUE, LinkState},
     connection::Connection,
     sync::Unpoisoned,
     time::{Instant, sleep},
@@ -89,10 +89,6 @@ impl OwnLink {
         self.lock().judge.note_fast_neighbor(Instant::now())
     }
 
-    pub(crate) fn is_syncing(&self) -> bool {
-        self.lock().turns.is_syncing()
-    }
-
     /// How long a handshake may take that would get `limit` on an empty link.
     pub(crate) fn patience(&self, limit: Duration) -> Duration {
         self.lock().patience(limit)
@@ -140,11 +136,15 @@ impl OwnLink {
     }
 
     /// A node without a connection knows nothing about its link, and dials many peers at once. The first answer is the first evidence.
-    pub(super) fn note_first_handshake(&self, round_trip: Duration) {
+    pub(super) fn note_first_handshake(&self, peer: EndpointId, round_trip: Duration) {
         let state = &mut *self.lock();
-        if state.judge.note_first_handshake(Instant::now(), round_trip) && state.is_tight() {
+        if state.judge.note_first_handshake(Instant::now(), peer, round_trip) && state.is_tight() {
             self.crowded.notify_waiters();
         }
+    }
+
+    pub(crate) fn note_round_trips(&self, peer: EndpointId, delays: &Delays) {
+        self.lock().judge.note_round_trips(Instant::now(), peer, delays);
     }
 
     /// Waits until the handshakes that are under way have to stop, and wait for their turns.

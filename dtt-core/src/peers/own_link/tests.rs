@@ -101,7 +101,7 @@ fn a_weak_link_is_tested_only_while_it_is_quiet_and_ever_more_rarely() {
 fn a_slow_first_handshake_makes_the_link_weak_only_with_a_fast_neighbor_and_without_a_fast_burst() {
     for (round_trip, is_fast, is_weak) in [(251, false, true), (250, false, false), (251, true, false)] {
         let mut polls = Polls::new();
-        assert_eq!(polls.judge.note_first_handshake(polls.now, ms(round_trip)), round_trip > 250);
+        assert_eq!(polls.judge.note_first_handshake(polls.now, peer(0), ms(round_trip)), round_trip > 250);
         assert_eq!(polls.judge.is_tight(polls.now), round_trip > 250);
         assert!(!polls.judge.is_weak());
 
@@ -113,9 +113,24 @@ fn a_slow_first_handshake_makes_the_link_weak_only_with_a_fast_neighbor_and_with
 }
 
 #[test]
+fn round_trips_that_equal_the_first_one_show_that_the_peer_is_only_far() {
+    for (least, latest, age, is_tight) in
+        [(351, 450, 0, false), (350, 400, 0, true), (400, 500, 0, true), (400, 400, 400, true)]
+    {
+        let (mut judge, begin) = (Judge::default(), Instant::now());
+        judge.note_first_handshake(begin, peer(1), ms(400));
+        let delays = Delays { least: ms(least), latest: ms(latest), age: ms(age), ..Delays::default() };
+        judge.note_round_trips(begin + ms(400), peer(2), &delays);
+        assert!(judge.is_tight(begin + ms(400)));
+        judge.note_round_trips(begin + ms(400), peer(1), &delays);
+        assert_eq!(judge.is_tight(begin + ms(400)), is_tight, "{delays:?}");
+    }
+}
+
+#[test]
 fn a_recovery_is_reported_once_even_if_no_poll_has_seen_the_weakness() {
     let mut polls = Polls::new();
-    polls.judge.note_first_handshake(polls.now, ms(400));
+    polls.judge.note_first_handshake(polls.now, peer(0), ms(400));
     polls.judge.note_fast_neighbor(polls.now);
     polls.judge.note_fast(polls.now);
 

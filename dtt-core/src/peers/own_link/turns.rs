@@ -76,10 +76,6 @@ impl Turns {
         self.sync == Some(SyncDials::InTurns)
     }
 
-    pub(super) fn is_syncing(&self) -> bool {
-        self.sync.is_some()
-    }
-
     pub(super) fn begin_sync(&mut self) {
         self.sync.get_or_insert(SyncDials::Ordinary);
     }

@@ -157,6 +157,17 @@ fn a_far_member_with_a_fast_link_gets_its_neighbors_within_seconds() {
     });
 }
 
+#[test]
+fn the_first_sync_of_a_far_member_with_a_fast_link_reaches_five_keepers_at_once() {
+    simulate_seeds(1..4, async |mut world| {
+        let team = Team::new(&mut world, Shape { keepers: 5, ..TWELVE }, 10_000_000).await;
+        let machine = Machine::new(&mut world);
+        machine.set_distance(seconds(0.15));
+        let far = machine.start().await.join_with(&team.others[0].invitation(), with_log()).await;
+        assert_within(millis(sync(&far)).await, 0..4000);
+    });
+}
+
 /// Their first handshakes are slow too, and no DHT introduces them to each other.
 #[test]
 fn fast_members_that_join_through_a_weak_keeper_become_each_others_neighbors() {
