@@ -83,7 +83,9 @@ impl<P: PeerIdentity> Swarm<P> {
     /// Whether a message is dropped because it would open a connection over a weak link. A node without neighbors drops none.
     pub(super) fn spares_weak_link(&mut self, to: P, message: &Message<P>, now: Instant) -> bool {
         let crosses_weak_link = self.weakness.is_own || self.weakness.peers.contains(&to);
-        if !crosses_weak_link || self.neighbors.is_empty() || self.is_neighbor(&to) {
+        // A weak member among weak neighbors has nobody to rely on. If none of them replaced a lost neighbor, their team would fall apart.
+        let is_among_weak = self.weakness.is_own && self.ordinary_neighbors().next().is_none();
+        if !crosses_weak_link || self.neighbors.is_empty() || is_among_weak || self.is_neighbor(&to) {
             return false;
         }
 
@@ -101,7 +103,10 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     fn ordinary_neighbors(&self) -> impl Iterator<Item = P> {
-        self.neighbors.iter().map(|it| it.peer).filter(|peer| !self.weakness.peers.contains(peer))
+        self.neighbors
+            .iter()
+            .map(|it| it.peer)
+            .filter(|peer| !self.weakness.is_peer(peer) && !self.weakness.unreleased.contains(peer))
     }
 }
 
@@ -111,7 +116,8 @@ impl<P: PeerIdentity> Overlay<P> {
         let is_between_members = self.is_full_member() && self.swarm.is_neighbor(&from);
         match (SwarmMessage::decode(&message), theirs) {
             (Some(SwarmMessage::ShuffleReply { .. }), Role::Weak) if is_between_members => {
-                self.take_announcement(from);
+                self.swarm.weakness.note_peer(from, true);
+                self.begin_release(from);
             }
             (Some(SwarmMessage::ShuffleReply { .. }), Role::Weak) => self.swarm.weakness.note_peer(from, true),
             (Some(SwarmMessage::ShuffleReply { peers }), Role::Member | Role::Keeper) if is_between_members => {
@@ -119,7 +125,9 @@ impl<P: PeerIdentity> Overlay<P> {
                 self.take_release(Release { neighbor: from, is_keeper: theirs == Role::Keeper, others }, now);
             }
             (Some(SwarmMessage::Join { .. }), _) => {
-                self.swarm.weakness.note_peer(from, theirs == Role::Weak);
+                // The weak role of a join is only the guess of a slow handshake. It counts once this node has released the joiner.
+                self.swarm.weakness.note_peer(from, false);
+                self.swarm.weakness.unreleased.retain(|other| *other != from);
                 self.receive_with_role(from, message, theirs, now);
                 if theirs == Role::Weak && self.swarm.is_neighbor(&from) {
                     self.take_weak_join(from);
@@ -206,9 +214,8 @@ impl<P: PeerIdentity> Overlay<P> {
     }
 
     /// Returns whether this node tests its link in order to release the neighbor.
-    fn take_announcement(&mut self, from: P) -> bool {
+    fn begin_release(&mut self, from: P) -> bool {
         let weakness = &mut self.swarm.weakness;
-        weakness.note_peer(from, true);
         if weakness.is_own {
             return false;
         }
@@ -224,7 +231,7 @@ impl<P: PeerIdentity> Overlay<P> {
     /// Each member at which a forwarded join ends would dial the weak one. But the path may be slow because of this node's link, and the
     /// joiner then needs further neighbors. So the forwarded joins wait for the test of this node's link.
     fn take_weak_join(&mut self, from: P) {
-        if self.take_announcement(from) {
+        if self.begin_release(from) {
             let forwarded = self.outputs.extract_if(.., |output| is_forwarded_join(output, &from));
             self.swarm.weakness.withheld_joins.extend(forwarded);
         }
@@ -245,6 +252,7 @@ impl<P: PeerIdentity> Overlay<P> {
         let peers = self.swarm.ordinary_neighbors().take(LIST_LENGTH).map(|peer| (peer, None)).collect();
         let Some((release, role)) = SwarmMessage::ShuffleReply { peers }.encode().zip(self.role) else { return };
         for neighbor in std::mem::take(&mut self.swarm.weakness.unreleased) {
+            self.swarm.weakness.note_peer(neighbor, true);
             self.outputs.push(Output::SendRepairable(neighbor, release.clone(), role));
         }
     }
@@ -362,6 +370,7 @@ mod tests {
             }
             contact.forward_withheld_joins();
             assert_eq!(contact.take_outputs().iter().filter(|it| is_forwarded_join(it, &3)).count(), forwarded);
+            assert_eq!(contact.weak_peers().contains(&3), is_fast);
         }
     }
 

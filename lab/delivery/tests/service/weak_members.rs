@@ -168,6 +168,24 @@ fn the_first_sync_of_a_far_member_with_a_fast_link_reaches_five_keepers_at_once(
     });
 }
 
+#[test]
+fn a_team_of_far_members_stays_together_when_the_member_in_their_ticket_dies() {
+    simulate_seeds(1..4, async |mut world| {
+        let (_, founder) = found_without_dht(&mut world).await;
+        let mut members = Vec::new();
+        for _ in 0..6 {
+            let machine = Machine::new(&mut world);
+            machine.set_distance(seconds(0.15));
+            members.push(machine.start().await.meet(&founder).await);
+        }
+        sleep(seconds(20.0)).await;
+        founder.kill();
+
+        let took = deliver_photo(&members[0], &members[1..]).await;
+        assert!(took < 15.0, "{took}");
+    });
+}
+
 /// Their first handshakes are slow too, and no DHT introduces them to each other.
 #[test]
 fn fast_members_that_join_through_a_weak_keeper_become_each_others_neighbors() {
