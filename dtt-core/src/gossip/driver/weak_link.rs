@@ -80,7 +80,9 @@ impl GossipDriver {
     /// On a weak or full link, one neighbor is enough. So the joins end that still wait for a connection.
     pub(super) fn give_up_joins(&mut self) {
         let link = self.common.peers.own_link().state();
-        if !link.is_weak && !link.is_full {
+        // Later dials answer the forwarded joins of others. Without an anchor, the team may be weak as a whole, and then needs those links.
+        let has_enough = self.neighbors.len() == 1 || self.overlay.has_anchor();
+        if !has_enough || (!link.is_weak && !link.is_full) {
             return;
         }
         let dialed = self.links.active().filter(|(peer, link)| link.is_dialing() && !self.neighbors.contains(*peer));

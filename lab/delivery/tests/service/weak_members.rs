@@ -186,6 +186,28 @@ fn a_team_of_far_members_stays_together_when_the_member_in_their_ticket_dies() {
     });
 }
 
+#[test]
+fn weak_members_that_join_together_stay_together_when_the_member_in_their_ticket_dies() {
+    simulate_seeds(1..4, async |mut world| {
+        let (machine, founder) = found_without_dht(&mut world).await;
+        machine.set_weak_link(2 * RATE, 1.0);
+        let mut members = Vec::new();
+        for _ in 0..4 {
+            let machine = Machine::new(&mut world);
+            machine.set_weak_link(2 * RATE, 1.0);
+            members.push(machine.start().await.join(&founder.invitation()).await);
+        }
+        sleep(seconds(40.0)).await;
+        founder.kill();
+
+        let subscriptions: Vec<Events> = members[1..].iter().map(|member| member.topic.subscribe()).collect();
+        members[0].publish(numbered(0..1, 200)).await;
+        for mut events in subscriptions {
+            assert_within(millis(receives(&mut events, 0..1)).await, 0..15_000);
+        }
+    });
+}
+
 /// Their first handshakes are slow too, and no DHT introduces them to each other.
 #[test]
 fn fast_members_that_join_through_a_weak_keeper_become_each_others_neighbors() {
