@@ -69,6 +69,11 @@ pub trait Transport: Debug + Send + Sync {
         !paths.is_empty() && paths.iter().all(|path| path.remote.is_custom())
     }
 
+    /// Whether it sends through a relay.
+    fn is_relayed(&self) -> bool {
+        self.paths().iter().any(|path| path.selected.is_some() && path.remote.is_relay())
+    }
+
     /// The longest round trip of its paths.
     fn round_trip(&self) -> Option<Duration> {
         self.paths().iter().map(|path| path.round_trip).max()

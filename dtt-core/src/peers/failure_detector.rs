@@ -9,7 +9,8 @@
 //! closes the connections of a peer that stays suspected.
 //!
 //! On a weak link, acknowledgments wait in a queue for seconds, or are lost there. So the time without an answer counts only while no
-//! data of the peer arrives, and a measured queue extends the wait.
+//! data of the peer arrives, and a measured queue extends the wait. A relay is reached over TCP. When a full queue drops one of its
+//! segments, nothing passes until TCP has repeated that segment. No queue can be measured meanwhile, so the one from before counts.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -50,6 +51,8 @@ struct Peer {
     since: Option<Instant>,
     suspicion: Option<Suspicion>,
     probed_at: Option<Instant>,
+    /// The longest recent queue on the way through its relay, and when that was measured.
+    relay_queue: Option<(Instant, Duration)>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +90,19 @@ impl Peer {
         self.since.map_or(Duration::ZERO, |since| now - since)
     }
 
+    /// A queue is not forgotten during a silence, which it may have caused.
+    fn remember_relay_queue(&mut self, counts: &Counts, now: Instant) {
+        let last_heard = self.since.unwrap_or(now);
+        self.relay_queue.take_if(|(at, _)| !counts.is_relayed || last_heard >= *at + timers::RELAY_QUEUE_MEMORY);
+        if counts.is_relayed && counts.queue >= self.relay_queue() {
+            self.relay_queue = counts.queue.map(|queue| (now, queue));
+        }
+    }
+
+    fn relay_queue(&self) -> Option<Duration> {
+        self.relay_queue.map(|(_, queue)| queue)
+    }
+
     /// Whether this peer was silent already when another one `answered`.
     fn was_silent_at(&self, answered: Option<Instant>) -> bool {
         self.since.zip(answered).is_some_and(|(since, at)| at > since)
@@ -115,6 +131,7 @@ struct Counts {
     round_trip: Duration,
     /// How long its last acknowledged packet has waited in queues, if that was lately.
     queue: Option<Duration>,
+    is_relayed: bool,
     reading: Reading,
 }
 
@@ -161,6 +178,7 @@ impl Detector {
                 }
             }
             peer.since = peer.since.map(|since| now.min(since + excused));
+            peer.remember_relay_queue(&counts[id], now);
             if let Some(suspicion) = &mut peer.suspicion {
                 suspicion.since = now.min(suspicion.since + excused);
             }
@@ -203,7 +221,8 @@ impl Detector {
         let own_queue = self.own_queue(counts);
         let mut verdicts = Vec::new();
         for (id, peer) in &mut self.peers {
-            let unanswered = peer.unanswered(now).saturating_sub(excused_by(own_queue.max(counts[id].queue)));
+            let queue = own_queue.max(counts[id].queue).max(peer.relay_queue());
+            let unanswered = peer.unanswered(now).saturating_sub(excused_by(queue));
             if peer.suspicion.is_some() || unanswered < counts[id].grace_period() {
                 continue;
             }
@@ -436,6 +455,7 @@ fn count(connections: &[Connection]) -> Counts {
         counts.received_bytes += stats.received_bytes;
         let delays = connection.delays();
         counts.queue = counts.queue.max(delays.and_then(|delays| delays.queue()));
+        counts.is_relayed |= connection.is_relayed();
         counts.reading.add(&stats, delays);
         let round_trip = connection.round_trip().unwrap_or_default();
         counts.round_trip = counts.round_trip.max(round_trip);
@@ -506,6 +526,22 @@ mod tests {
         assert_eq!(seconds_until_suspected(1000, None), None);
         for (milliseconds, added) in [(250, 0), (500, 4), (1000, 8), (9000, 8)] {
             assert_eq!(seconds_until_suspected(0, Some(Duration::from_millis(milliseconds))), Some(usual + added));
+        }
+    }
+
+    #[test]
+    fn a_queue_from_shortly_before_a_silence_excuses_it_only_on_a_relayed_path() {
+        for (is_relayed, silent_from, expected) in [(true, 1, 11), (true, 9, 11), (true, 11, 3), (false, 1, 3)] {
+            let (mut detector, began) = (Detector::default(), Instant::now());
+            let suspected_after = (0..400).find_map(|round| {
+                let acks = round.min(4 * silent_from);
+                let queue = (round == 0).then_some(Duration::from_secs(1));
+                let counts = Counts { acks, sent: round, queue, is_relayed, ..Counts::default() };
+                let now = began + timers::DETECTOR_POLL_INTERVAL * round as u32;
+                let (verdicts, _) = detector.poll(&[(peer(1), counts)].into(), now);
+                verdicts.contains(&Verdict::Suspected(peer(1))).then(|| round / 4 - silent_from)
+            });
+            assert_eq!(suspected_after, Some(expected), "{is_relayed}, {silent_from}");
         }
     }
 
