@@ -7,6 +7,9 @@ pub(crate) const JITTER: Duration = Duration::from_millis(100);
 /// A round trip shows a queue if it exceeds twice the least one by this. One lost packet alone costs less.
 pub(crate) const LONG_QUEUE: Duration = Duration::from_millis(250);
 
+/// No distance explains a longer round trip, not even two satellite links in a row. A connection that has begun behind a queue has never
+/// seen its path's true round trip, so only this limit shows that queue.
+pub(crate) const LONGEST_PATH: Duration = Duration::from_millis(1500);
 /// A link or a peer that carries less is *slow*. A new connection would occupy such a link for more than a fifth of a second.
 pub(crate) const SLOW_BYTES_PER_SECOND: u64 = 100_000;
 
@@ -56,7 +59,7 @@ impl Delays {
     /// How long the last acknowledged packet has waited in queues. `None` if that was too long ago.
     pub(crate) fn queue(&self) -> Option<Duration> {
         // Behind a deep queue, the answers themselves are that far apart.
-        (self.age < Self::MAX_AGE + self.latest).then(|| self.latest.saturating_sub(self.least))
+        (self.age < Self::MAX_AGE + self.latest).then(|| self.latest.saturating_sub(self.least.min(LONGEST_PATH)))
     }
 
     pub(crate) fn congestion(&self) -> Congestion {

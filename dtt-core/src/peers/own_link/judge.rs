@@ -11,7 +11,7 @@ use iroh::EndpointId;
 
 use crate::{
     base::{
-        congestion::{Congestion, Delays, JITTER, LONG_QUEUE, LinkState, SLOW_BYTES_PER_SECOND},
+        congestion::{Congestion, Delays, JITTER, LONG_QUEUE, LONGEST_PATH, LinkState, SLOW_BYTES_PER_SECOND},
         silence::is_progress,
         time::Instant,
     },
@@ -195,10 +195,12 @@ impl Judge {
         }
 
         let needs_witnesses = is_suspicious && (queued.len() > 1 || self.is_weak());
+        // A path that is silent measures no queue, but a burst would only wait behind its unanswered packets.
+        let can_test = samples.iter().any(|it| it.delays.congestion() != Congestion::Congested);
         Finding {
             is_congested: self.take_report(now),
             has_recovered: std::mem::take(&mut self.has_recovered),
-            needs_test: !samples.is_empty() && self.take_test(now),
+            needs_test: can_test && self.take_test(now),
             probes: self.probes(samples, &refuting, needs_witnesses),
         }
     }
@@ -290,5 +292,7 @@ fn delay(sample: &Sample) -> Duration {
 
 /// The round trips of a long path vary more, so its queue has to be longer.
 fn has_queue(sample: &Sample) -> bool {
-    sample.delays.queue() > Some(LONG_QUEUE.max(2 * sample.delays.least))
+    let least = sample.delays.least;
+    let variation = (2 * least).min(LONGEST_PATH.saturating_sub(least));
+    sample.delays.queue() > Some(LONG_QUEUE.max(variation))
 }

@@ -98,6 +98,16 @@ fn a_weak_link_is_tested_only_while_it_is_quiet_and_ever_more_rarely() {
 }
 
 #[test]
+fn a_weak_link_is_not_tested_while_its_packets_are_unanswered() {
+    for (unanswered, needs_test) in [(0, true), (3000, false)] {
+        let Polls { mut judge, now } = Polls::weak();
+        let delays = Delays { least: ms(80), latest: ms(80), age: ms(3000), unanswered: ms(unanswered) };
+        let samples = [Sample { peer: peer(0), delays, received: 0, sent: 0 }];
+        assert_eq!(judge.observe(now + ms(60_000), &samples, false).needs_test, needs_test);
+    }
+}
+
+#[test]
 fn a_slow_first_handshake_makes_the_link_weak_only_with_a_fast_neighbor_and_without_a_fast_burst() {
     for (round_trip, is_fast, is_weak) in [(251, false, true), (250, false, false), (251, true, false)] {
         let mut polls = Polls::new();
@@ -176,11 +186,12 @@ fn the_first_turn_after_a_suspension_goes_to_the_busiest_peer() {
     assert!(!turns.try_urgent(now, None, None));
 }
 
+/// The last two connections have begun behind a queue, and have never seen a shorter round trip.
 #[test]
-fn jitter_on_long_paths_is_no_queue() {
-    for (latest, is_weak) in [(900, false), (901, true)] {
+fn jitter_on_long_paths_is_no_queue_but_no_path_is_longer_than_two_satellite_links() {
+    for (least, latest, is_weak) in [(300, 900, false), (300, 901, true), (1750, 1750, false), (1751, 1751, true)] {
         let (mut judge, begin) = (Judge::default(), Instant::now());
-        let delays = Delays { least: ms(300), latest: ms(latest), ..Delays::default() };
+        let delays = Delays { least: ms(least), latest: ms(latest), ..Delays::default() };
         let samples = [1, 2].map(|name| Sample { peer: peer(name), delays, received: 0, sent: 0 });
         for poll in 0..10 {
             judge.observe(begin + POLL * poll, &samples, false);
