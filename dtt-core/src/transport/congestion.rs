@@ -1,10 +1,11 @@
 //! The congestion controller of each path.
 //!
 //! Cubic or BBR decides how fast a path sends. The controller is also the only place where the QUIC library shows single packets. So the
-//! controller here wraps either of them, and lets [`round_trips`] and [`repeated_close`] see the packets too.
+//! controller here wraps either of them, and lets [`round_trips`], [`relay_queue`] and [`repeated_close`] see the packets too.
 
 mod cubic;
 mod first_flight;
+mod relay_queue;
 mod repeated_close;
 mod round_trips;
 
@@ -19,7 +20,11 @@ use noq_proto::{
     congestion::{Bbr3Config, Controller, ControllerFactory, ControllerMetrics},
 };
 
-use self::{cubic::MessageCubic, first_flight::FirstFlight, repeated_close::RepeatedClose, round_trips::RoundTrips};
+pub(crate) use self::relay_queue::RelayedPaths;
+use self::{
+    cubic::MessageCubic, first_flight::FirstFlight, relay_queue::RelayQueue, repeated_close::RepeatedClose,
+    round_trips::RoundTrips,
+};
 use crate::base::congestion::Delays;
 
 #[derive(Debug)]
@@ -36,7 +41,13 @@ impl ControllerFactory for PathControllerFactory {
         };
         let first_flight = self.bbr.then(|| FirstFlight::new(algorithm.initial_window()));
         let round_trips = RoundTrips::new(now, mtu);
-        Box::new(PathController { algorithm, first_flight, round_trips, repeated_close: RepeatedClose::default() })
+        Box::new(PathController {
+            algorithm,
+            first_flight,
+            round_trips,
+            relay_queue: RelayQueue::default(),
+            repeated_close: RepeatedClose::default(),
+        })
     }
 }
 
@@ -46,7 +57,16 @@ struct PathController {
     /// Only with BBR. Cubic's window shrinks only after a loss.
     first_flight: Option<FirstFlight>,
     round_trips: RoundTrips,
+    relay_queue: RelayQueue,
     repeated_close: RepeatedClose,
+}
+
+impl PathController {
+    fn heed_relay_queue(&mut self, now: Instant, sent: Instant, pn: u64) {
+        if self.relay_queue.is_too_long(now.saturating_duration_since(sent), self.algorithm.window()) {
+            self.on_congestion_event(now, sent, false, true, 0, pn);
+        }
+    }
 }
 
 /// `None` before the first acknowledgment, and for a program's endpoint with a controller of its own.
@@ -86,6 +106,7 @@ impl Controller for PathController {
     fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, pn: u64, app_limited: bool, rtt: &RttEstimator) {
         self.round_trips.on_acknowledged(now, sent, pn);
         self.algorithm.on_ack(now, sent, bytes, pn, app_limited, rtt);
+        self.heed_relay_queue(now, sent, pn);
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
@@ -142,7 +163,7 @@ impl Controller for PathController {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { algorithm: self.algorithm.clone_box(), ..*self })
+        Box::new(Self { algorithm: self.algorithm.clone_box(), relay_queue: self.relay_queue.clone(), ..*self })
     }
 
     fn initial_window(&self) -> u64 {

@@ -50,6 +50,7 @@ pub(crate) use self::{
     address_book::{AddressBook, to_transport},
     address_lookup::{AtOwnRelays, BuildLookup, Lookup},
     addresses::{Addresses, to_hints},
+    congestion::RelayedPaths,
     duplicate_key::{DuplicateKey, exchange_hints},
     endpoint::SharedEndpoint,
     lan::{Lan, Nearby},

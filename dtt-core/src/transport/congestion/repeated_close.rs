@@ -12,7 +12,7 @@ const PADDED_BYTES: u64 = 1200;
 /// So many such datagrams in a row leave at the usual pace. A server may repeat its first packet, and get an acknowledgment each time.
 const MAX_AT_FULL_PACE: u32 = 4;
 /// One datagram a second. A handshake that is taken for a closed one is delayed by that second at most.
-const SLOW_BYTES_PER_SECOND: u64 = PADDED_BYTES;
+const CLOSING_BYTES_PER_SECOND: u64 = PADDED_BYTES;
 
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct RepeatedClose {
@@ -34,7 +34,7 @@ impl RepeatedClose {
 
     /// The rate that replaces the usual one, if any.
     pub(super) fn pacing_rate(&self) -> Option<u64> {
-        (self.in_a_row >= MAX_AT_FULL_PACE).then_some(SLOW_BYTES_PER_SECOND)
+        (self.in_a_row >= MAX_AT_FULL_PACE).then_some(CLOSING_BYTES_PER_SECOND)
     }
 }
 
