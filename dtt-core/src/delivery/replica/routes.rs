@@ -38,9 +38,16 @@ pub(super) struct Routes {
     /// Whether a peer's routes have changed since the last choice.
     pub(super) has_news: bool,
     pub(super) own_link: congestion::LinkState,
+    /// When this node's link was last seen to be full.
+    pub(super) full_at: Option<Millis>,
 }
 
 impl Routes {
+    /// How long this node's link has had room. While the link is full, an answer may be waiting behind other bytes, so a silence is no loss.
+    pub(super) fn room_time(&self, now: Millis) -> Millis {
+        self.full_at.map_or(Millis::MAX, |at| now - at)
+    }
+
     /// Whether this node takes a session from a neighbor in place of a congested holder.
     pub(super) fn yields(&self, id: &SessionId) -> bool {
         self.own_link.is_fast && self.announced.get(id).is_some_and(|route| route.hops > 0)

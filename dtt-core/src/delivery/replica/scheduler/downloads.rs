@@ -217,7 +217,7 @@ impl Run<'_> {
         let silence = (now - clock.bytes_at.max(routed_until)).max(0);
         let has_stalled = awake.min(now - clock.progress_at) > ms(timers::PIECE_TIMEOUT);
         let is_stalled = has_stalled && now - clock.bytes_at > ms(timers::FAR_WAIT);
-        let awake = if is_trickling { awake } else { awake.min(silence) };
+        let awake = if is_trickling { awake } else { awake.min(silence).min(self.routes.room_time(now)) };
         let idle = awake.min(ms(progress.idle));
         let session_idle = awake.min(now - clock.progress_at);
 

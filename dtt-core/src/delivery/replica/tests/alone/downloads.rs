@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{fixtures::*, node::*};
 use crate::{
+    base::congestion::LinkState,
     delivery::replica::{Arrival, Download, Progress, Stop, Verified},
     wire::v2::{Detached, replication::Have},
 };
@@ -47,6 +48,22 @@ fn holders_and_neighbors_that_may_be_downloading_are_asked_and_distant_ones_afte
     plan(&mut node, 1001);
     node.until(1200).hello(2, PLAIN).have(2, held).synced(2);
     assert_eq!([1000, 1001].map(|idle| plan(&mut node, idle)[1]), [None, Some(true)]);
+}
+
+#[test]
+fn the_wait_for_a_piece_begins_when_the_own_link_has_room_but_ends_after_15_minutes() {
+    for (full_for, expected) in [(60, 90), (2000, 900)] {
+        let mut node = Node::plain();
+        let download = begin(&mut node, 0);
+        node.have(1, Have { settled: 1, ..offer(session(2), 1, 0) });
+        let failed_at = (0..2000).find(|second| {
+            let own_link = LinkState { is_full: *second <= full_for, ..LinkState::default() };
+            node.until(second * 1000).input(|replica| replica.set_own_link(own_link));
+            let progress = Progress { idle: Duration::from_secs(*second as u64), ..Progress::default() };
+            node.input(|replica| replica.plan_download(&download, &progress)) == Err(Stop::Failed)
+        });
+        assert_eq!(failed_at, Some(expected + 1));
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{fixtures::*, node::*};
 use crate::{
+    base::congestion::LinkState,
     delivery::replica::{Arrival, Departure, Verified, WantEnd},
     store::LogIndex,
     wire::v2::{
@@ -113,6 +114,24 @@ fn a_gap_waits_for_a_link_that_has_not_answered_but_at_most_the_gap_wait_after_t
             node.reconcile(2, PLAIN);
         }
         assert_eq!(node.until(20_000).trace_of(&["gap"]), trace);
+    }
+}
+
+#[test]
+fn a_gap_waits_for_an_answer_while_the_own_link_is_full_but_at_most_15_minutes() {
+    for (answers, full_for, seconds) in [(false, 60, 65..=65), (false, 2000, 900..=901), (true, 60, 5..=5)] {
+        let mut node = Node::plain();
+        node.have(1, claim(session(2), 1, 0));
+        for second in 0..=full_for {
+            let own_link = LinkState { is_full: true, ..LinkState::default() };
+            node.until(second * 1000).input(|replica| replica.set_own_link(own_link));
+            if answers && second == 2 {
+                node.reconcile(2, PLAIN);
+            }
+        }
+        let trace = node.until(2_100_000).trace_of(&["gap"]);
+        let gap_at: u64 = trace.strip_suffix(" gap 0..1").unwrap().parse().unwrap();
+        assert!(seconds.contains(&(gap_at / 1000)), "{trace}");
     }
 }
 
