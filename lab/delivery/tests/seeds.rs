@@ -68,6 +68,8 @@ macro_rules! pin {
 pin! {
     unordered_members_do_not_wait_for_each_other_beside_a_weak_author: [24001621], "WeakLink Unordered";
 
+    a_download_behind_a_deep_queue_finishes_its_pieces: [25000745], "WeakLink";
+
     the_answers_are_true_while_members_come_and_go: [665, 6827],
         "Absence Outbox Replacement Confirm Sync SmallLog SmallQueue SlowReader SlowLink";
 

@@ -62,10 +62,17 @@ struct Plan {
     backoffs: HashMap<PeerId, Instant>,
     /// Holders whose last response was empty or wrong.
     refused: BTreeSet<PeerId>,
-    /// How many open requests of each peer exceed its share, and have to end.
-    surplus: HashMap<PeerId, usize>,
+    /// The open requests that exceed their peer's share, and have to end.
+    surplus: BTreeSet<Request>,
     /// The peers that are not asked for late pieces.
     congested: BTreeSet<PeerId>,
+}
+
+/// An open request. They are numbered in the order in which they have begun.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Request {
+    number: u64,
+    peer: PeerId,
 }
 
 #[derive(Clone, Copy)]
@@ -97,12 +104,15 @@ enum Offer {
 struct Violation(&'static str);
 
 impl Plan {
-    /// Takes in the scheduler's providers. `busy` has the peer of each open request.
-    fn follow(&mut self, providers: &[Provider], busy: &[PeerId]) {
+    /// Takes in the scheduler's providers.
+    ///
+    /// A peer's oldest requests stay. Behind a deep queue, a share can shrink again and again within the time that one piece needs, and no
+    /// piece would ever be finished if the newest request took over.
+    fn follow(&mut self, providers: &[Provider], busy: &BTreeSet<Request>) {
         self.has_one_source = providers.len() == 1;
         let limited = providers.iter().filter(|it| it.share != Share::Full);
         self.congested = limited.clone().map(|it| it.peer).collect();
-        self.surplus = limited.map(|it| (it.peer, open_requests(it, busy).saturating_sub(most_requests(it)))).collect();
+        self.surplus = limited.flat_map(|it| open_requests(it, busy).skip(most_requests(it))).collect();
     }
 
     /// The piece that a member is asked for next: the rarest one that nobody was asked for, or else one that is late.
@@ -126,8 +136,8 @@ impl Plan {
     }
 }
 
-fn open_requests(provider: &Provider, busy: &[PeerId]) -> usize {
-    busy.iter().filter(|peer| **peer == provider.peer).count()
+fn open_requests(provider: &Provider, busy: &BTreeSet<Request>) -> impl Iterator<Item = Request> {
+    busy.iter().copied().filter(|request| request.peer == provider.peer)
 }
 
 fn most_requests(provider: &Provider) -> usize {
@@ -155,7 +165,7 @@ where
             has_one_source: false,
             backoffs: HashMap::new(),
             refused: BTreeSet::new(),
-            surplus: HashMap::new(),
+            surplus: BTreeSet::new(),
             congested: BTreeSet::new(),
         };
         Self { payload, request, plan: plan.into() }
@@ -164,24 +174,25 @@ where
     /// Runs until the whole payload has arrived, or the scheduler stops it.
     pub(super) async fn run(&self, providers: impl Fn(&Progress) -> Result<Vec<Provider>, Stop>) -> Result<(), Stop> {
         let mut responses = FuturesUnordered::new();
-        let mut busy = Vec::new();
+        let mut busy = BTreeSet::new();
+        let mut begun = 0;
         let mut parts = self.payload.parts.subscribe();
         loop {
             let providers = providers(&self.progress())?;
             self.plan().follow(&providers, &busy);
             while let Some(provider) = self.next_provider(&providers, &busy) {
-                busy.push(provider.peer);
-                responses.push(self.get_from(provider));
+                let request = Request { number: begun, peer: provider.peer };
+                begun += 1;
+                busy.insert(request);
+                responses.push(self.get_from(provider, request));
             }
 
             let is_whole = async { parts.wait_for(Parts::are_whole).await.is_ok() };
             tokio::select! {
                 biased;
                 true = is_whole => return Ok(()),
-                Some(peer) = responses.next() => {
-                    if let Some(index) = busy.iter().position(|busy| *busy == peer) {
-                        busy.swap_remove(index);
-                    }
+                Some(request) = responses.next() => {
+                    busy.remove(&request);
                 }
                 () = sleep(timers::TICK) => {}
             }
@@ -202,7 +213,7 @@ where
     }
 
     /// The peer for one more request: the one with the fewest open. A small payload is fetched from one peer unless that stalls.
-    fn next_provider(&self, providers: &[Provider], busy: &[PeerId]) -> Option<Provider> {
+    fn next_provider(&self, providers: &[Provider], busy: &BTreeSet<Request>) -> Option<Provider> {
         let plan = self.plan();
         let useful = self.payload.payload.pieces().div_ceil(PIPELINE_DEPTH as u64) as usize;
         if busy.len() >= useful && plan.last_piece.elapsed() <= timers::PIECE_GRACE {
@@ -211,27 +222,26 @@ where
         // A peer that cannot be asked now keeps its share.
         let share = (CONCURRENT_REQUESTS / providers.len().max(1)).clamp(1, useful);
         let is_in_backoff = |it: &Provider| plan.backoffs.get(&it.peer).is_some_and(|until| *until > Instant::now());
-        let has_room = |it: &Provider| open_requests(it, busy) < share.min(most_requests(it));
+        let has_room = |it: &Provider| open_requests(it, busy).count() < share.min(most_requests(it));
         providers
             .iter()
             .copied()
             .filter(|it| !is_in_backoff(it) && has_room(it))
-            .min_by_key(|it| open_requests(it, busy))
+            .min_by_key(|it| open_requests(it, busy).count())
     }
 
-    /// Waits until one of a peer's requests has to end, and lets the caller's be that one.
-    async fn becomes_surplus(&self, peer: PeerId) {
+    /// Waits until a request has to end.
+    async fn becomes_surplus(&self, request: Request) {
         loop {
             sleep(timers::TICK).await;
-            if let Some(surplus @ 1..) = self.plan().surplus.get_mut(&peer) {
-                *surplus -= 1;
+            if self.plan().surplus.contains(&request) {
                 return;
             }
         }
     }
 
-    /// Gets pieces from a member until its response ends. Returns the member.
-    async fn get_from(&self, provider: Provider) -> PeerId {
+    /// Gets pieces from a member until its response ends. Returns the request.
+    async fn get_from(&self, provider: Provider, request: Request) -> Request {
         let peer = provider.peer;
         let is_presumed = self.presumes_offers();
         self.plan().presumed_offers += u32::from(is_presumed);
@@ -245,7 +255,7 @@ where
         let ended = tokio::select! {
             biased;
             ended = self.download(provider, &mut offers) => ended,
-            () = self.becomes_surplus(peer) => Ok(()),
+            () = self.becomes_surplus(request) => Ok(()),
         };
         let pause = match ended {
             Ok(()) => timers::FETCH_BACKOFF,
@@ -268,7 +278,7 @@ where
             }
         }
         plan.backoffs.insert(peer, Instant::now() + pause);
-        peer
+        request
     }
 
     async fn download(&self, Provider { peer, is_holder, .. }: Provider, offers: &mut Offers) -> Result<(), Violation> {
