@@ -51,8 +51,8 @@ struct Peer {
     since: Option<Instant>,
     suspicion: Option<Suspicion>,
     probed_at: Option<Instant>,
-    /// The longest recent queue on the way through its relay, and when that was measured.
-    relay_queue: Option<(Instant, Duration)>,
+    /// The last queue on the way through its relay.
+    relay_queue: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -91,16 +91,9 @@ impl Peer {
     }
 
     /// A queue is not forgotten during a silence, which it may have caused.
-    fn remember_relay_queue(&mut self, counts: &Counts, now: Instant) {
-        let last_heard = self.since.unwrap_or(now);
-        self.relay_queue.take_if(|(at, _)| !counts.is_relayed || last_heard >= *at + timers::RELAY_QUEUE_MEMORY);
-        if counts.is_relayed && counts.queue >= self.relay_queue() {
-            self.relay_queue = counts.queue.map(|queue| (now, queue));
-        }
-    }
-
-    fn relay_queue(&self) -> Option<Duration> {
-        self.relay_queue.map(|(_, queue)| queue)
+    fn remember_relay_queue(&mut self, counts: &Counts) {
+        let before_silence = self.relay_queue.filter(|_| self.since.is_some());
+        self.relay_queue = counts.queue.or(before_silence).filter(|_| counts.is_relayed);
     }
 
     /// Whether this peer was silent already when another one `answered`.
@@ -178,7 +171,7 @@ impl Detector {
                 }
             }
             peer.since = peer.since.map(|since| now.min(since + excused));
-            peer.remember_relay_queue(&counts[id], now);
+            peer.remember_relay_queue(&counts[id]);
             if let Some(suspicion) = &mut peer.suspicion {
                 suspicion.since = now.min(suspicion.since + excused);
             }
@@ -221,9 +214,10 @@ impl Detector {
         let own_queue = self.own_queue(counts);
         let mut verdicts = Vec::new();
         for (id, peer) in &mut self.peers {
-            let queue = own_queue.max(counts[id].queue).max(peer.relay_queue());
-            let unanswered = peer.unanswered(now).saturating_sub(excused_by(queue));
-            if peer.suspicion.is_some() || unanswered < counts[id].grace_period() {
+            let unanswered = peer.unanswered(now).saturating_sub(excused_by(own_queue.max(counts[id].queue)));
+            // This overlaps the other waits. Their sum would leave `sync` too little of rule 3's time to reach another keeper.
+            let may_be_stalled = peer.unanswered(now) < excused_by(peer.relay_queue);
+            if peer.suspicion.is_some() || may_be_stalled || unanswered < counts[id].grace_period() {
                 continue;
             }
 
@@ -530,12 +524,12 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_from_shortly_before_a_silence_excuses_it_only_on_a_relayed_path() {
-        for (is_relayed, silent_from, expected) in [(true, 1, 11), (true, 9, 11), (true, 11, 3), (false, 1, 3)] {
+    fn the_queue_at_the_start_of_a_silence_excuses_it_only_on_a_relayed_path() {
+        for (is_relayed, silent_from, expected) in [(true, 1, 8), (true, 3, 3), (false, 1, 3)] {
             let (mut detector, began) = (Detector::default(), Instant::now());
             let suspected_after = (0..400).find_map(|round| {
                 let acks = round.min(4 * silent_from);
-                let queue = (round == 0).then_some(Duration::from_secs(1));
+                let queue = (round < 8).then_some(Duration::from_secs(1));
                 let counts = Counts { acks, sent: round, queue, is_relayed, ..Counts::default() };
                 let now = began + timers::DETECTOR_POLL_INTERVAL * round as u32;
                 let (verdicts, _) = detector.poll(&[(peer(1), counts)].into(), now);

@@ -173,7 +173,8 @@ impl Judge {
             self.overloaded_at = Some(now);
         }
 
-        let queued: Vec<&Sample> = samples.iter().filter(|it| has_queue(it)).collect();
+        let is_moving = self.moved_at().is_some();
+        let queued: Vec<&Sample> = samples.iter().filter(|it| has_queue(it, is_moving)).collect();
         let refuting: Vec<&Sample> = samples.iter().filter(|it| delay(it) <= LONG_QUEUE).collect();
         let is_suspicious = !queued.is_empty() && rate < SLOW_BYTES_PER_SECOND;
 
@@ -290,9 +291,10 @@ fn delay(sample: &Sample) -> Duration {
     sample.delays.latest.max(sample.delays.unanswered)
 }
 
-/// The round trips of a long path vary more, so its queue has to be longer.
-fn has_queue(sample: &Sample) -> bool {
+/// The round trips of a long path vary more, so its queue has to be longer. While bytes are moving, a round trip beyond any distance is a
+/// queue too. On an idle link, it would never end, and the link would seem full for good.
+fn has_queue(sample: &Sample, is_moving: bool) -> bool {
     let least = sample.delays.least;
-    let variation = (2 * least).min(LONGEST_PATH.saturating_sub(least));
+    let variation = if is_moving { (2 * least).min(LONGEST_PATH.saturating_sub(least)) } else { 2 * least };
     sample.delays.queue() > Some(LONG_QUEUE.max(variation))
 }

@@ -186,13 +186,20 @@ fn the_first_turn_after_a_suspension_goes_to_the_busiest_peer() {
     assert!(!turns.try_urgent(now, None, None));
 }
 
-/// The last two connections have begun behind a queue, and have never seen a shorter round trip.
+/// The last three connections have begun behind a queue, and have never seen a shorter round trip.
 #[test]
 fn jitter_on_long_paths_is_no_queue_but_no_path_is_longer_than_two_satellite_links() {
-    for (least, latest, is_weak) in [(300, 900, false), (300, 901, true), (1750, 1750, false), (1751, 1751, true)] {
+    let cases = [
+        (300, 900, 0, false),
+        (300, 901, 0, true),
+        (1750, 1750, 2000, false),
+        (1751, 1751, 2000, true),
+        (2500, 2500, 0, false),
+    ];
+    for (least, latest, sent, is_weak) in cases {
         let (mut judge, begin) = (Judge::default(), Instant::now());
         let delays = Delays { least: ms(least), latest: ms(latest), ..Delays::default() };
-        let samples = [1, 2].map(|name| Sample { peer: peer(name), delays, received: 0, sent: 0 });
+        let samples = [1, 2].map(|name| Sample { peer: peer(name), delays, received: 0, sent });
         for poll in 0..10 {
             judge.observe(begin + POLL * poll, &samples, false);
         }

@@ -172,12 +172,16 @@ impl Replica {
         let Some(link) = self.links.get_mut(&task.peer) else { return };
         let Some(want) = link.fetch.want.take_if(|want| want.number == task.number) else { return };
 
+        // On a weak link, the response may have waited behind other bytes. Only a failure with the longest timeout rules that out.
+        let may_need_more_time = timers::WANT_TIMEOUT.delay(link.fetch.timeouts) < timers::WANT_TIMEOUT.max;
+        let is_excused = self.routes.own_link.is_weak && may_need_more_time;
+
         link.fetch.timeouts = if is_complete { 0 } else { link.fetch.timeouts + 1 };
         if want.has_progress || end == WantEnd::Resumable {
             link.fetch.strikes = 0;
         } else if end != WantEnd::Slow {
             link.fetch.want_at = now + ms(timers::WANT_BACKOFF.delay(link.fetch.strikes));
-            link.fetch.strikes += 1;
+            link.fetch.strikes += u32::from(is_complete || !is_excused);
         }
 
         let may_have_more = end == WantEnd::Limited && want.has_progress;

@@ -217,7 +217,7 @@ impl Run<'_> {
         let silence = (now - clock.bytes_at.max(routed_until)).max(0);
         let has_stalled = awake.min(now - clock.progress_at) > ms(timers::PIECE_TIMEOUT);
         let is_stalled = has_stalled && now - clock.bytes_at > ms(timers::FAR_WAIT);
-        let awake = if is_trickling { awake } else { awake.min(silence).min(self.routes.room_time(now)) };
+        let awake = if is_trickling { awake } else { awake.min(silence) };
         let idle = awake.min(ms(progress.idle));
         let session_idle = awake.min(now - clock.progress_at);
 
@@ -231,11 +231,13 @@ impl Run<'_> {
         }
         let mut providers = self.providers(download);
         let holds = |it: &Provider| it.is_holder && !progress.refused.contains(&it.peer);
+        let holder_idle = idle.min(session_idle);
+        let holder_idle = if is_trickling { holder_idle } else { holder_idle.min(self.routes.room_time(now)) };
         let is_over = if providers.iter().any(|it| holds(it) && it.peer == id.author) {
             // The failure detector notices a dead author. A living one may have a queue of many other downloads.
-            idle.min(session_idle) > 4 * ms(timers::PIECE_TIMEOUT)
+            holder_idle > 4 * ms(timers::PIECE_TIMEOUT)
         } else if progress.is_offered || providers.iter().any(holds) {
-            idle.min(session_idle) > ms(timers::PIECE_TIMEOUT)
+            holder_idle > ms(timers::PIECE_TIMEOUT)
         } else {
             let limit = ms(self.wait_without_holder(download, progress, isolated_since.is_some()));
             // If the author has nothing to add, the neighbors may be waiting for this node.

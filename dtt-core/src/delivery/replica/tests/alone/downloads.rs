@@ -51,11 +51,12 @@ fn holders_and_neighbors_that_may_be_downloading_are_asked_and_distant_ones_afte
 }
 
 #[test]
-fn the_wait_for_a_piece_begins_when_the_own_link_has_room_but_ends_after_15_minutes() {
-    for (full_for, expected) in [(60, 90), (2000, 900)] {
+fn the_wait_for_a_holder_begins_when_the_own_link_has_room_but_ends_after_15_minutes() {
+    let held = Have { settled: 1, ..offer(session(2), 1, 0) };
+    for (have, full_for, expected) in [(held.clone(), 60, 90), (held, 2000, 900), (has_dropped(), 60, 5)] {
         let mut node = Node::plain();
         let download = begin(&mut node, 0);
-        node.have(1, Have { settled: 1, ..offer(session(2), 1, 0) });
+        node.have(1, have);
         let failed_at = (0..2000).find(|second| {
             let own_link = LinkState { is_full: *second <= full_for, ..LinkState::default() };
             node.until(second * 1000).input(|replica| replica.set_own_link(own_link));

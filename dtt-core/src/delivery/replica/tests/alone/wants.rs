@@ -118,24 +118,6 @@ fn a_gap_waits_for_a_link_that_has_not_answered_but_at_most_the_gap_wait_after_t
 }
 
 #[test]
-fn a_gap_waits_for_an_answer_while_the_own_link_is_full_but_at_most_15_minutes() {
-    for (answers, full_for, seconds) in [(false, 60, 65..=65), (false, 2000, 900..=901), (true, 60, 5..=5)] {
-        let mut node = Node::plain();
-        node.have(1, claim(session(2), 1, 0));
-        for second in 0..=full_for {
-            let own_link = LinkState { is_full: true, ..LinkState::default() };
-            node.until(second * 1000).input(|replica| replica.set_own_link(own_link));
-            if answers && second == 2 {
-                node.reconcile(2, PLAIN);
-            }
-        }
-        let trace = node.until(2_100_000).trace_of(&["gap"]);
-        let gap_at: u64 = trace.strip_suffix(" gap 0..1").unwrap().parse().unwrap();
-        assert!(seconds.contains(&(gap_at / 1000)), "{trace}");
-    }
-}
-
-#[test]
 fn a_gap_waits_while_the_haves_of_a_peer_are_not_read() {
     let mut node = Node::plain();
     node.have(1, claim(session(2), 1, 0)).until(1000).reconcile(2, PLAIN);
@@ -262,6 +244,23 @@ fn a_fruitless_request_is_repeated_after_a_backoff_with_more_time_and_three_end_
     }
     node.reconcile(2, PLAIN);
     assert_eq!(node.trace_of(FETCHES), "300 want 1: 0..1, 1150 want 1: 0..1, 2300 want 1: 0..1, 7000 gap 0..1");
+}
+
+#[test]
+fn on_a_weak_link_only_failures_with_the_longest_timeout_discredit_an_offer() {
+    for (is_weak, timeouts) in
+        [(false, &[1500, 3000, 6000][..]), (true, &[1500, 3000, 6000, 12_000, 24_000, 30_000, 30_000, 30_000])]
+    {
+        let mut node = Node::plain();
+        node.input(|replica| replica.set_own_link(LinkState { is_weak, ..LinkState::default() }));
+        node.have(1, offer(session(2), 1, 0));
+        for (second, timeout) in (1..).zip(timeouts) {
+            assert_eq!(node.until(second * 1000).want(1).2, Duration::from_millis(*timeout));
+            node.end_want(1, WantEnd::Failed);
+        }
+        node.trace();
+        assert_eq!(node.until(60_000).trace_of(&["want"]), "");
+    }
 }
 
 #[test]
