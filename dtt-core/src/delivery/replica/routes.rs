@@ -130,7 +130,7 @@ impl Choice<'_> {
             let is_author = **peer == id.author && link.is_neighbor();
             let is_author_asked = is_incomplete && is_author && !has_passed && !has_refused(peer);
             // An author that has just come back needs seconds on a weak link to say what it holds.
-            let is_meeting = link.state() == LinkState::Reconciling || (link.is_neighbor() && link.is_connecting());
+            let is_meeting = link.state() == LinkState::Reconciling || link.is_meeting(self.now);
             let is_author_back = **peer == id.author && is_meeting;
             is_offering || is_author_asked || is_author_back || gossip_source == Some(**peer)
         })

@@ -325,6 +325,12 @@ impl Link {
         matches!(self.state(), LinkState::Dialing | LinkState::Reconciling)
     }
 
+    /// Whether a neighbor's index is still to come. On a congested path, a watch that has timed out says nothing about the neighbor.
+    pub(crate) fn is_meeting(&self, now: Millis) -> bool {
+        let is_held_up = !self.is_reconciled() && self.fetch.path.is_congested(now);
+        self.is_neighbor() && (self.is_connecting() || is_held_up)
+    }
+
     /// Whether the peer has responded to the present watch.
     pub(crate) fn is_connected(&self) -> bool {
         matches!(self.state(), LinkState::Reconciling | LinkState::Reconciled)

@@ -168,6 +168,15 @@ fn a_message_without_a_have_waits_for_the_gap_wait() {
 }
 
 #[test]
+fn a_message_without_a_have_waits_for_the_index_of_its_author_or_of_the_only_neighbor() {
+    for (newcomer, has_other_neighbor, waits) in [(2, true, true), (3, false, true), (3, true, false)] {
+        let mut node = Node::plain();
+        node.set_neighbor(newcomer, true).set_neighbor(1, has_other_neighbor).gossip(session(2), 1);
+        assert_eq!(node.until(20_000).trace_of(&["message", "replayed"]).is_empty(), waits, "{newcomer}");
+    }
+}
+
+#[test]
 fn a_log_waits_24_gap_waits_for_an_author_that_may_return_with_its_log() {
     let unordered = DeliveryConfig::builder().in_order(false).build();
     for (config, has_log, neighbor, author_has_log, trace) in [
@@ -248,18 +257,16 @@ fn a_fruitless_request_is_repeated_after_a_backoff_with_more_time_and_three_end_
 
 #[test]
 fn on_a_weak_link_only_failures_with_the_longest_timeout_discredit_an_offer() {
-    for (is_weak, timeouts) in
-        [(false, &[1500, 3000, 6000][..]), (true, &[1500, 3000, 6000, 12_000, 24_000, 30_000, 30_000, 30_000])]
-    {
+    for (is_weak, failures) in [(false, 3), (true, 8)] {
         let mut node = Node::plain();
         node.input(|replica| replica.set_own_link(LinkState { is_weak, ..LinkState::default() }));
         node.have(1, offer(session(2), 1, 0));
-        for (second, timeout) in (1..).zip(timeouts) {
-            assert_eq!(node.until(second * 1000).want(1).2, Duration::from_millis(*timeout));
+        for failure in 1..=failures {
+            assert_eq!(node.until(failure * 10_000).trace_of(&["gap"]), "");
             node.end_want(1, WantEnd::Failed);
         }
-        node.trace();
-        assert_eq!(node.until(60_000).trace_of(&["want"]), "");
+        node.until(failures * 10_000 + 2000).reconcile(2, PLAIN);
+        assert!(node.until(100_000).trace_of(&["gap"]).ends_with("gap 0..1"));
     }
 }
 
