@@ -1,6 +1,7 @@
 //! Two processes with one key: both are told, and nobody else can make a node believe that there are two.
 
 use std::{
+    cell::Cell,
     net::{Ipv4Addr, SocketAddr},
     time::{Duration, Instant},
 };
@@ -115,6 +116,50 @@ async fn nobody_without_the_key_makes_a_node_believe_in_another_process() {
     let mut answer = [0; 16];
     within(20, receive.read_exact(&mut answer)).await.unwrap();
     told(&mut topic.subscribe()).await;
+}
+
+/// The first response is lost on its way. A node that closed before it had repeated that response would leave the other process uninformed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_that_closes_as_soon_as_it_is_told_has_told_the_other_one() {
+    let (key, number) = (SecretKey::generate(), [7; 16]);
+    let node = alone(&key).await;
+    let topic = join(&node, "twins").await;
+    let node_at = SocketAddr::from((Ipv4Addr::LOCALHOST, node.addr().ip_addrs().next().unwrap().port()));
+    let forwarder = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let address = EndpointAddr::new(key.public()).with_ip_addr(forwarder.local_addr().unwrap());
+    let lost_until = Cell::new(Instant::now());
+
+    let forward = async {
+        let (mut asker, mut buffer) = (None, [0; 2048]);
+        loop {
+            let (size, from) = forwarder.recv_from(&mut buffer).await.unwrap();
+            if from != node_at {
+                asker = Some(from);
+                forwarder.send_to(&buffer[..size], node_at).await.unwrap();
+            } else if Instant::now() >= lost_until.get() {
+                forwarder.send_to(&buffer[..size], asker.unwrap()).await.unwrap();
+            }
+        }
+    };
+    let close_when_told = async {
+        told(&mut topic.subscribe()).await;
+        node.close().await.unwrap();
+    };
+    let ask = async {
+        let prober = endpoint_on_loopback().bind().await.unwrap();
+        let connection = prober.connect(address, ALPN).await.unwrap();
+        let (mut send, mut receive) = connection.open_bi().await.unwrap();
+        let proof = key.sign(&signed(&connection, &number)).to_bytes();
+        lost_until.set(Instant::now() + Duration::from_millis(300));
+        send.write_all(&[number.as_slice(), &proof].concat()).await.unwrap();
+        receive.read_exact(&mut [0; 16]).await.expect("the other process gets the response");
+        connection.close(0u32.into(), b"asked");
+        prober.close().await;
+    };
+    tokio::select! {
+        () = forward => {}
+        _ = within(JOIN, async { tokio::join!(close_when_told, ask) }) => {}
+    }
 }
 
 /// A hint may lead back to the node, by a way that it does not know as its own.

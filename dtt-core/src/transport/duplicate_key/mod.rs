@@ -307,9 +307,10 @@ impl ProtocolHandler for DuplicateKey {
         let Ok(_turn) = self.0.answers.try_acquire() else { return Ok(()) };
         let response = probe::respond(&connection, self.0.endpoint.secret_key(), &self.0.instance).await;
         if let Ok(instance) = response.inspect_err(log_failure) {
-            self.note(instance);
-            // The prober closes the connection when it has the response.
+            // A program may close its node as soon as it is told, and that would discard a response that has not arrived yet. So the
+            // program is told only after the prober has closed the connection, which the prober does when it has the response.
             let _ = timeout(timers::KEY_PROBE_TIMEOUT, connection.closed()).await;
+            self.note(instance);
         }
         Ok(())
     }
