@@ -125,9 +125,12 @@ impl Presence {
                 break address;
             }
 
-            // The member's record may be waiting in a queue at either end.
+            // The member's record may be waiting in a queue at either end. A link that has stalled shows no queue, so on a link that was
+            // full lately, only a list without gaps proves that the member is unknown.
+            let own_link = gossip.peers().own_link();
             let members = self.lock();
-            let may_come = gossip.peers().own_link().state().is_full || members.has_witness(member.as_bytes());
+            let is_held_up = own_link.state().is_full || (own_link.is_tight() && members.lacks_records());
+            let may_come = is_held_up || members.has_witness(member.as_bytes());
             if !may_come || members.is_gone(member.as_bytes()) {
                 return None;
             }

@@ -543,6 +543,12 @@ impl Members {
         present.any(|entry| entry.record.neighbors.contains(member))
     }
 
+    /// Whether a neighbor, or a member that a present one names, has no record here. Its record could name further members.
+    #[cfg(feature = "net")]
+    pub(crate) fn lacks_records(&self) -> bool {
+        !self.recordless.is_empty()
+    }
+
     #[cfg(feature = "net")]
     pub(crate) fn is_own_link_weak(&self) -> bool {
         self.own.is_weak

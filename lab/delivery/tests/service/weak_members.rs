@@ -1,9 +1,9 @@
 //! A phone that joins a team over its weak link. It ends up with one neighbor, and the others do not dial around that neighbor.
 
-use dtt_core::{Event, Events};
+use dtt_core::{ErrorKind, Event, Events, SecretKey};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{fleet::found_without_dht, machine::Nat, script::*, world::*};
+use crate::{access::tamper, fleet::found_without_dht, machine::Nat, script::*, world::*};
 
 const RATE: u32 = 8_000;
 const PHOTO_BYTES: usize = 120_000;
@@ -274,6 +274,23 @@ fn requests_that_wait_for_a_connection_share_their_dials() {
         let requests = Vec::from_iter((0..40).map(|_| team.phone.ask(team.others[2].id(), vec![1; 8])));
         for response in requests {
             assert_eq!(response.await.unwrap(), [1; 8]);
+        }
+    });
+}
+
+/// A relay's connection can stall, and then shows no queue. A neighbor whose records are spoiled looks the same to presence.
+#[test]
+fn a_weak_caller_takes_nobody_for_absent_while_it_lacks_the_records_of_others() {
+    const MEMBERS: u8 = 3;
+    simulate(async |mut world| {
+        for (are_records_held_up, expected) in [(false, ErrorKind::NotAMember), (true, ErrorKind::Timeout)] {
+            let team = Team::settled(&mut world).await;
+            for member in team.others.iter().filter(|_| are_records_held_up) {
+                tamper(&member.peer, |place, _| (place.is_response && place.request == Some(MEMBERS)).then(Vec::new));
+            }
+            let unknown = SecretKey::generate().public();
+            let request = team.phone.call(move |topic| async move { topic.request(unknown, "?", seconds(30.0)).await });
+            assert_eq!(request.await.unwrap_err().kind(), expected);
         }
     });
 }
