@@ -327,7 +327,9 @@ impl Evidence<'_> {
         let may_refuse = !link.accepts(id);
         // A keeper also takes what it has given up, as long as somebody can send it.
         let may_still_fetch = || !may_refuse && !open.within(&logged).is_empty();
-        if link.is_keeper() && (may_be_in_transit || may_still_fetch()) {
+        // A keeper has settled a message as soon as it has received that message, and confirms it only after the next commit.
+        let awaits_commit = || !open.within(&ack.unwritten()).is_empty();
+        if link.is_keeper() && (may_be_in_transit || may_still_fetch() || awaits_commit()) {
             return true;
         }
         let unsettled = open.without(&Ranges::of(0, ack.settled));

@@ -190,9 +190,10 @@ fn an_author_waits_for_a_full_reader_only_once() {
     });
 }
 
+/// With some seeds, the keeper sends a Have between its fetch of the last messages and their commit.
 #[test]
 fn the_sync_of_an_author_without_a_log_waits_for_a_full_keeper() {
-    simulate(async |mut world| {
+    simulate_seeds(1..13, async |mut world| {
         let author = world.peer().await.join(&Ticket::random()).await;
         let machine = Machine::new(&mut world);
         let options = with_options(&format!("{SMALL_LOG},delivery.log_age=3s"));
