@@ -15,29 +15,27 @@
 use std::{collections::HashMap, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use futures_util::FutureExt;
 use iroh::EndpointId;
-use tokio::sync::{Mutex, Notify, mpsc};
+use tokio::sync::{Notify, mpsc};
 
 pub(crate) use super::verdict::Verdict;
 use super::{
     link_monitor::{LinkMonitor, Reading},
     manager::Peers,
-    relay_fallback, timers,
+    outage_dials, relay_fallback, timers,
 };
 use crate::base::{
     connection::Connection,
     overload::stretch,
     silence::is_progress,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep},
 };
 
 /// Added to `SUSPECT_AFTER`.
 const ROUND_TRIPS: u32 = 3;
 /// So many times a measured queue is added too. A full queue drops probes, and QUIC doubles their spacing after each loss.
 const QUEUES: u32 = 8;
-/// Peers that are dialed at once during an outage.
-const MAX_OUTAGE_DIALS: usize = 8;
 
 /// What is known of one peer.
 #[derive(Debug, Default)]
@@ -312,69 +310,9 @@ fn excused_by(queue: Option<Duration>) -> Duration {
 pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
     let polled = Notify::new();
     let fallback = Box::pin(relay_fallback::run(&peers, &polled, &on_verdict));
-    let (unreached, queue) = mpsc::channel(MAX_OUTAGE_DIALS);
-    let outage_dials = Box::pin(run_outage_dials(&peers, queue, &on_verdict));
+    let (unreached, queue) = mpsc::channel(outage_dials::MAX_DIALS);
+    let outage_dials = Box::pin(outage_dials::run(&peers, queue, &on_verdict));
     tokio::join!(detect(&peers, &polled, &unreached, &on_verdict), fallback, outage_dials);
-}
-
-async fn run_outage_dials(
-    peers: &Peers,
-    mut queue: mpsc::Receiver<(EndpointId, Instant)>,
-    on_verdict: &impl Fn(Verdict),
-) {
-    let last_dial = Mutex::new(None);
-    let mut dials = FuturesUnordered::new();
-    while let Some(peer) = queue.recv().await {
-        dials.push(dial_during_outage(peers, peer, &last_dial, on_verdict));
-        while !dials.is_empty() {
-            tokio::select! {
-                biased;
-                _ = dials.next() => {}
-                Some(peer) = queue.recv() => {
-                    if dials.len() < MAX_OUTAGE_DIALS {
-                        dials.push(dial_during_outage(peers, peer, &last_dial, on_verdict));
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// Takes the place of the probes on a connection that was given up. The usual dials back off, and would notice the end of a short outage
-/// many seconds late.
-///
-/// One answer shows that the outage is over, so the peers take turns until then. All dials together would fill a weak link.
-async fn dial_during_outage(
-    peers: &Peers,
-    (peer, silent_since): (EndpointId, Instant),
-    last_dial: &Mutex<Option<Instant>>,
-    on_verdict: &impl Fn(Verdict),
-) {
-    let mode = peers.endpoint().mode();
-    let ends_at = silent_since + timers::OUTAGE_DIAL_TIME;
-    loop {
-        let mut last_dial = last_dial.lock().await;
-        if let Some(at) = last_dial.filter(|_| peers.established().is_empty()) {
-            sleep_until(at + timers::PROBE_INTERVAL).await;
-        }
-        if Instant::now() >= ends_at || mode.is_paused() {
-            return;
-        }
-        *last_dial = Some(Instant::now());
-        drop(last_dial);
-
-        // A handshake repeats its packets ever more rarely, so each dial is short.
-        let next_at = Instant::now() + timers::PROBE_INTERVAL * 2;
-        peers.clear_backoff(&peer);
-        peers.retire_old_dial(&peer);
-        let mut paused = mode.watch_paused();
-        tokio::select! {
-            biased;
-            () = paused.wait_for(|is_paused| *is_paused).map(drop) => return,
-            Some(_) = peers.connect(peer) => return on_verdict(Verdict::Recovered(peer)),
-            () = sleep_until(next_at) => {}
-        }
-    }
 }
 
 /// Polls the connections while topics send, and notifies `polled` each time.

@@ -15,6 +15,7 @@ mod link_monitor;
 mod manager;
 mod migration;
 mod nat_traversal;
+mod outage_dials;
 mod own_link;
 mod pinning;
 mod predecessor;
