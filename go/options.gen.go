@@ -459,10 +459,9 @@ func WithDeliverySlowMembers(value SlowMembers) TopicOption {
 	return setting{"delivery.slow_members", string(value)}.ofTopic()
 }
 
-// WithDeliveryBatchSignatures sets the option `delivery.batch_signatures`. Whether small messages that are queued
-// together share one signature, which makes bursts several times faster. With a log, only broadcasts that are pending
-// together share one, and one call at a time is slower than without the option. Messages that share a signature are up
-// to 161 bytes larger, so they slow a weak link, and a log holds fewer. Default: false.
+// WithDeliveryBatchSignatures sets the option `delivery.batch_signatures`. Whether small messages that wait together
+// share one signature, which makes bursts several times faster. No message waits for another one. Turn it off for
+// members of 0.1.12 on weak links, to whom such a message is up to 161 bytes larger. Default: true.
 func WithDeliveryBatchSignatures(value bool) TopicOption {
 	return setting{"delivery.batch_signatures", strconv.FormatBool(value)}.ofTopic()
 }
@@ -491,8 +490,9 @@ func WithLogKeep(value time.Duration) TopicOption {
 	return setting{"log.keep", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithLogSize sets the option `log.size`. The size limit of this topic's log, in bytes. Beyond it the oldest messages
-// are deleted, except those of authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
+// WithLogSize sets the option `log.size`. The size limit of this topic's log, in bytes. Beyond it, the log deletes the
+// messages that it has stored first, except those of authors with few messages. Unless this limit is given, the log also
+// keeps its own node's unconfirmed messages. Default: 256MiB. Limits: 1B to 4095MiB.
 func WithLogSize(value int64) TopicOption {
 	return setting{"log.size", strconv.FormatInt(value, 10)}.ofTopic()
 }

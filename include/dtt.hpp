@@ -804,10 +804,9 @@ public:
     // What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
     // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.
     config &delivery_slow_members(const std::string &value) { return set("delivery.slow_members", value); }
-    // Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    // With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
-    // the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
-    // holds fewer. Default: false.
+    // Whether small messages that wait together share one signature, which makes bursts several times faster. No
+    // message waits for another one. Turn it off for members of 0.1.12 on weak links, to whom such a message is up
+    // to 161 bytes larger. Default: true.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
     // Whether closing a topic without a log waits until another member has acknowledged the newest message and
     // write, and fails otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
@@ -824,8 +823,9 @@ public:
     // The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     // member. Default: 90d. Limits: 1s to 36500d.
     config &log_keep(duration value) { return set("log.keep", detail::time(value)); }
-    // The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-    // authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
+    // The size limit of this topic's log, in bytes. Beyond it, the log deletes the messages that it has stored
+    // first, except those of authors with few messages. Unless this limit is given, the log also keeps its own
+    // node's unconfirmed messages. Default: 256MiB. Limits: 1B to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
     // How long a join waits for another process that has the log open, such as the worker that this one replaces. A
     // node that starts waits as long for its `dir`. Default: 0s.

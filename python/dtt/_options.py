@@ -164,11 +164,10 @@ class DeliveryConfig(Options, prefix="delivery."):
     slow_members: SlowMembers = "wait"
     """What this node does when a neighbor is further behind than it can retain messages for: ``wait`` for it, or
     ``skip`` them, which the neighbor reports as missed."""
-    batch_signatures: bool = False
-    """Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
-    the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
-    holds fewer."""
+    batch_signatures: bool = True
+    """Whether small messages that wait together share one signature, which makes bursts several times faster. No
+    message waits for another one. Turn it off for members of 0.1.12 on weak links, to whom such a message is up
+    to 161 bytes larger."""
     keepers: Sequence[str] = ()
     """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
     until one of these keepers has answered, and ``sync`` until one has stored this node's messages and values.
@@ -191,8 +190,9 @@ class LogConfig(Options, prefix="log."):
     """The retention time, counted from when a message was stored. Downtime counts once the node has reached another
     member. Limits: 1s to 36500d."""
     size: int = 268435456
-    """The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-    authors with few messages. Limits: 1B to 4095MiB."""
+    """The size limit of this topic's log, in bytes. Beyond it, the log deletes the messages that it has stored
+    first, except those of authors with few messages. Unless this limit is given, the log also keeps its own
+    node's unconfirmed messages. Limits: 1B to 4095MiB."""
     lock_wait: Duration = 0.0
     """How long a join waits for another process that has the log open, such as the worker that this one replaces. A
     node that starts waits as long for its ``dir``."""

@@ -56,10 +56,9 @@ settings! {
         /// What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or `skip` them, which
         /// the neighbor reports as missed.
         slow_members: SlowMembers = "wait";
-        /// Whether small messages that are queued together share one signature, which makes bursts several times faster. With a log, only
-        /// broadcasts that are pending together share one, and one call at a time is slower than without the option. Messages that share a
-        /// signature are up to 161 bytes larger, so they slow a weak link, and a log holds fewer.
-        batch_signatures: bool = "false";
+        /// Whether small messages that wait together share one signature, which makes bursts several times faster. No message waits for
+        /// another one. Turn it off for members of 0.1.12 on weak links, to whom such a message is up to 161 bytes larger.
+        batch_signatures: bool = "true";
         /// Whether closing a topic without a log waits until another member has acknowledged the newest message and write, and fails
         /// otherwise. Turn it off where a loss does not matter, as in a chat room with nobody in it.
         confirm_on_close: bool = "true", since "0.2.0";

@@ -69,8 +69,8 @@ settings! {
         /// The retention time, counted from when a message was stored. Downtime counts once the node has reached
         /// another member.
         keep: Duration = "90d" within KEEP => is_keep_given;
-        /// The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-        /// authors with few messages.
+        /// The size limit of this topic's log, in bytes. Beyond it, the log deletes the messages that it has stored first, except those of
+        /// authors with few messages. Unless this limit is given, the log also keeps its own node's unconfirmed messages.
         size: usize = "256MiB" within SIZE => is_size_given;
         /// How long a join waits for another process that has the log open, such as the worker that this one replaces.
         /// A node that starts waits as long for its `dir`.

@@ -36,6 +36,7 @@ use crate::{
     wire::v2::{
         Detached, Envelope,
         replication::{AwaitStored, Frame, GetHave, Have, Update, Want, Watch, WatchRequest},
+        short_form::ShortResponse,
     },
 };
 
@@ -219,18 +220,22 @@ impl Client {
         room: Option<usize>,
     ) -> Result<(), StreamError> {
         let max_payload = self.delivery.payloads.max() as u64;
+        let is_own = self.peer == self.control.id();
         let want = Want {
             sessions: sessions.clone().into_iter().collect(),
             max_payload,
             partial: partials.iter().map(|it| (it.root, it.pieces.clone())).collect(),
             max_bytes: room.map(|bytes| bytes as u64),
+            reads_short_form: !is_own,
         };
 
-        let frames = if self.peer == self.control.id() {
+        let frames = if is_own {
             self.delivery.clone().want(self.task.peer, want).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
         } else {
             let received = vec![self.delivery.received_bytes.clone(), self.received.clone()];
-            self.control.call_counted(self.peer, &want, None, received).await?.boxed()
+            let response = self.control.call_counted(self.peer, &want, None, received).await?;
+            let mut short_form = ShortResponse::default();
+            response.map(move |frame| short_form.restore(frame?).ok_or(StreamError::Malformed)).boxed()
         };
 
         self.read(frames, max_payload, partials, limit, room.is_some(), |it| {

@@ -1,7 +1,7 @@
 //! The broadcasts of an author with a log that wait to be signed and journaled together.
 //!
-//! A call adds its message, lets the other tasks run once, and then publishes all that have gathered. So a lone call waits for no other one.
-//! A message gets its number only then, so a call that is given up or fails has used none.
+//! A call adds its message, and then publishes all that have gathered. In between, it lets the other tasks run once if further calls are
+//! pending. A message gets its number only when it is published, so a call that is given up or fails has used none.
 
 use std::sync::{Arc, Mutex};
 

@@ -202,9 +202,7 @@ impl Publisher {
     }
 
     /// Publishes a gathered message together with those of the other calls that are pending. Returns its session and number.
-    pub(crate) async fn finish(&self, mut gathered: Gathered) -> Result<(u64, u64)> {
-        tokio::task::yield_now().await;
-
+    pub(crate) fn finish(&self, mut gathered: Gathered) -> Result<(u64, u64)> {
         if let Some(outcome) = gathered.outcome() {
             return outcome;
         }

@@ -30,6 +30,7 @@ use crate::{
     wire::v2::{
         Detached,
         replication::{AwaitStored, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
+        short_form::ShortResponse,
     },
 };
 
@@ -79,9 +80,12 @@ impl Delivery {
             _ => vec![message.envelope],
         };
         let (logged, cached) = self.read(peer, want.sessions.into_iter().collect(), want.max_bytes, frames);
+        let mut short_form = ShortResponse::default();
+        let mut shorten = move |frame| if want.reads_short_form { short_form.shorten(frame) } else { frame };
         logged
             .chain(stream::iter([Some(Bytes::new())]))
             .chain(cached)
+            .map(move |frame| frame.map(&mut shorten))
             .inspect(move |_| _ = Arc::as_ptr(&permit))
             .boxed()
     }

@@ -15,11 +15,11 @@ use super::{
 use crate::{
     base::ids::SessionId,
     peers::{Frames, Header, Proofs},
-    wire::v2::{Envelope, Epoch, Period},
+    wire::v2::{Envelope, Epoch, Period, short_form::PreviousEnvelope},
 };
 
 /// The first byte of PlumTree's messages.
-const PLUMTREE_TAG: u8 = 1;
+pub(super) const PLUMTREE_TAG: u8 = 1;
 
 /// The bytes that state a role. The first match counts, so a node that does not know the weak role reads that of a member.
 const ROLES: [(&[u8], Role); 5] = [
@@ -31,6 +31,9 @@ const ROLES: [(&[u8], Role); 5] = [
 ];
 
 const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
+/// The first bytes of PlumTree's `Capabilities`, and the byte after that message by which a node says that it reads short frames.
+const CAPABILITIES: &[u8] = &[PLUMTREE_TAG, 4];
+const READS_SHORT_FRAMES: u8 = 1;
 
 #[derive(Debug)]
 pub(crate) enum Message {
@@ -59,6 +62,8 @@ pub(crate) struct Incoming {
     pub(crate) frames: Frames,
     /// A frame that has been read already.
     pub(crate) first: Option<BytesMut>,
+    /// What its next short frame refers to.
+    pub(crate) previous: PreviousEnvelope,
 }
 
 /// HyParView's `Disconnect`, from a node that leaves the swarm and from one that stays in it. They are encoded here since iroh-gossip sends
@@ -66,7 +71,7 @@ pub(crate) struct Incoming {
 pub(super) const DISCONNECT_LEAVING: &[u8] = &[0, 0, 0, 4, 0, 5, 0, 0];
 pub(super) const DISCONNECT_ALIVE: &[u8] = &[0, 0, 0, 4, 0, 5, 1, 0];
 
-const LENGTH: usize = size_of::<u32>();
+pub(super) const LENGTH: usize = size_of::<u32>();
 
 /// A message with its length; `None` if it is longer than peers read.
 pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
@@ -79,6 +84,9 @@ pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes
         Message::Epoch(epoch) => [&[0; LENGTH], EMPTY_ANNOUNCEMENT, &epoch.0.to_be_bytes()].concat(),
         Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[PLUMTREE_TAG]].concat()),
     };
+    if let Message::Tree(plumtree::Message::Capabilities(_)) = message {
+        frame.push(READS_SHORT_FRAMES);
+    }
     let length = frame.len() - LENGTH;
     frame[..LENGTH].copy_from_slice(&u32::try_from(length).ok()?.to_be_bytes());
     (length < max_message_size || is_push(message)).then(|| frame.into())
@@ -101,6 +109,12 @@ pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
         },
     };
     (frame.len() <= max_message_size || is_push(&message)).then_some(message)
+}
+
+/// Whether the sender of a frame reads short frames. `None` if the frame does not state its sender's capabilities.
+pub(super) fn reads_short_frames(frame: &[u8]) -> Option<bool> {
+    let (_max_push, rest): (u32, _) = postcard::take_from_bytes(frame.strip_prefix(CAPABILITIES)?).ok()?;
+    Some(rest.first() == Some(&READS_SHORT_FRAMES))
 }
 
 /// If a frame is a full member's join, returns that join with the weak role.
@@ -180,6 +194,16 @@ mod tests {
             assert_eq!(encode(&message, 4096).unwrap()[LENGTH..], frame);
         }
         assert!(matches!(decode(JOIN, 4096), Some(Message::Membership(_))));
+    }
+
+    #[test]
+    fn only_a_byte_after_its_capabilities_says_that_a_peer_reads_short_frames() {
+        let own = encode(&Message::Tree(plumtree::Message::Capabilities(300)), 4096).unwrap();
+        assert_eq!(own[LENGTH..], [1, 4, 172, 2, 1]);
+        assert_eq!(reads_short_frames(&own[LENGTH..]), Some(true));
+        // The second frame is that of a node of 0.1.12 which takes pushes of one byte.
+        assert_eq!([&[1, 4, 172, 2][..], &[1, 4, 1]].map(reads_short_frames), [Some(false); 2]);
+        assert_eq!(reads_short_frames(EMPTY_ANNOUNCEMENT), None);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use super::{
     access::Access,
     flow::Flow,
     frame::{self, Incoming, Message},
-    timers,
+    short_frames, timers,
 };
 use crate::{
     base::{
@@ -27,7 +27,7 @@ use crate::{
     },
     peers::{Direction, Established, Peers, StreamPermit, framed, poll_frame, stream_auth},
     stats::Counter,
-    wire::v2::Period,
+    wire::v2::{Period, short_form::PreviousEnvelope},
 };
 
 /// Queued bytes, not counting forwarded messages, at which this node's broadcasts wait.
@@ -108,6 +108,9 @@ pub(super) struct Link {
     /// The unsent rest of the stream's header, and of the queue's first message.
     header: Bytes,
     message: Bytes,
+    /// Whether the peer has said that it reads short frames, and what the stream's next one refers to.
+    reads_short_frames: bool,
+    previous: PreviousEnvelope,
     /// Whether the stream ends when everything has been sent.
     is_last: bool,
     /// Whether this node leaves the topic, and so waits for the end of the stream.
@@ -154,6 +157,8 @@ impl Link {
             last_broadcast: (0, 0),
             header: Bytes::new(),
             message: Bytes::new(),
+            reads_short_frames: false,
+            previous: PreviousEnvelope::default(),
             is_last: false,
             is_leaving: false,
             blocked_since: None,
@@ -435,6 +440,8 @@ impl Link {
         self.congested_since = None;
         self.drop_stream();
         self.refusals = 0;
+        // The peer may come back with another version.
+        self.reads_short_frames = false;
     }
 
     /// The next message of the peer. If the peer sends something that is not a message, its connection is closed.
@@ -456,6 +463,9 @@ impl Link {
             };
             pieces::fit_read_buffer(incoming.frames.read_buffer_mut(), next.is_ready());
 
+            let previous = &mut incoming.previous;
+            let restore = |frame| short_frames::restore(frame, previous).ok_or(io::ErrorKind::InvalidData.into());
+            let next = next.map(|next| next.map(|frame| frame.and_then(restore)));
             match next {
                 Poll::Ready(Some(Ok(frame))) => match frame::decode(&frame, self.access.max_received(max_message_size))
                 {
@@ -465,7 +475,10 @@ impl Link {
                         tracing::debug!(target: "dtt::topic", bytes, "a frame above max_message_size is skipped");
                         continue;
                     }
-                    Some(message) => return Poll::Ready(message),
+                    Some(message) => {
+                        self.reads_short_frames = frame::reads_short_frames(&frame).unwrap_or(self.reads_short_frames);
+                        return Poll::Ready(message);
+                    }
                     None => peers.refuse(&self.peer, connection),
                 },
                 Poll::Ready(Some(Err(error))) if error.kind() == io::ErrorKind::InvalidData => {
@@ -567,7 +580,10 @@ impl Link {
                 }
                 match self.queue.front() {
                     Some((front, kind)) => {
-                        self.message = front.clone();
+                        self.message = match self.reads_short_frames {
+                            true => short_frames::shorten(front, &mut self.previous),
+                            false => front.clone(),
+                        };
                         let written = self.since_essential.map(|written| written.saturating_add(front.len()));
                         self.since_essential = if *kind == Kind::Essential { Some(0) } else { written };
                     }
@@ -638,6 +654,7 @@ impl Link {
         };
         self.header = framed(&header);
         self.message = Bytes::new();
+        self.previous = PreviousEnvelope::default();
         self.period = period;
         self.since_essential = None;
         if peers.own_link().may_slow_down(&connection) {

@@ -35,6 +35,8 @@ mod readers;
 mod readiness;
 #[cfg(feature = "net")]
 mod service;
+#[cfg(feature = "net")]
+pub mod short_frames;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod timers;
 #[cfg(feature = "net")]

@@ -243,6 +243,7 @@ impl Gossip {
             proofs,
             frames,
             first: None,
+            previous: Default::default(),
         };
         self.0.common.topics.dispatch(incoming);
         true

@@ -139,6 +139,11 @@ impl CallQueue {
         result.await
     }
 
+    /// Whether a call waits for its turn, or for room.
+    pub(super) fn has_calls(&self) -> bool {
+        !self.lock().calls.is_empty()
+    }
+
     async fn until_none_before(&self, number: u64) {
         loop {
             let advanced = self.advanced.notified();

@@ -316,10 +316,9 @@ pub struct DeliveryConfig {
     /// `skip` them, which the neighbor reports as missed. Default: wait.
     #[uniffi(default = None)]
     pub slow_members: Option<SlowMembers>,
-    /// Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    /// With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
-    /// the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
-    /// holds fewer. Default: false.
+    /// Whether small messages that wait together share one signature, which makes bursts several times faster. No
+    /// message waits for another one. Turn it off for members of 0.1.12 on weak links, to whom such a message is up
+    /// to 161 bytes larger. Default: true.
     #[uniffi(default = None)]
     pub batch_signatures: Option<bool>,
     /// The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
@@ -383,8 +382,9 @@ pub struct LogConfig {
     /// member. Default: 90d. Limits: 1s to 36500d.
     #[uniffi(default = None)]
     pub keep: Option<Millis>,
-    /// The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-    /// authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
+    /// The size limit of this topic's log, in bytes. Beyond it, the log deletes the messages that it has stored
+    /// first, except those of authors with few messages. Unless this limit is given, the log also keeps its own
+    /// node's unconfirmed messages. Default: 256MiB. Limits: 1B to 4095MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
     /// How long a join waits for another process that has the log open, such as the worker that this one replaces. A

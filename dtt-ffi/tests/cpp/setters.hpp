@@ -66,7 +66,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.delivery_recent(7777ms).get("delivery.recent") == "7777ms");
     CHECK(config.delivery_publish_only(true).get("delivery.publish_only") == "true");
     CHECK(config.delivery_slow_members("skip").get("delivery.slow_members") == "skip");
-    CHECK(config.delivery_batch_signatures(true).get("delivery.batch_signatures") == "true");
+    CHECK(config.delivery_batch_signatures(false).get("delivery.batch_signatures") == "false");
     CHECK(config.delivery_confirm_on_close(false).get("delivery.confirm_on_close") == "false");
     CHECK(config.log_path("/tmp/dtt").get("log.path") == "/tmp/dtt");
     CHECK(config.log_reader("printer").get("log.reader") == "printer");

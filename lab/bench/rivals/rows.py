@@ -20,7 +20,7 @@ Figures = dict[str, float]
 SIZES = {"256 B": 256, "3 KB": 3000, "8 KB": 8000, "100 KB": 100_000, "1 MiB": 1 << 20}
 PUB_SUB = ("dtt", "gossipsub", "zenoh")
 USUAL = (*PUB_SUB, "tcp")
-SHARED_SIGNATURES = "delivery.batch_signatures=true"
+SINGLE_SIGNATURES = "delivery.batch_signatures=false"
 
 
 @dataclass(frozen=True)
@@ -375,16 +375,12 @@ ROWS = [
     Row("far", "from a log, 256 B, ordinary", partial(team_rate, is_managed=False), ("dtt",), runs=3),
     Row("far", "from a log, 256 B, managed", partial(team_rate, is_managed=True), ("dtt",), runs=3),
     Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr"), runs=3),
-    burst_row("256 B", Burst(256, 30_000), USUAL),
+    burst_row("256 B", Burst(256, 60_000), USUAL),
     burst_row("256 B, unsigned", Burst(256, 60_000, "unsigned_messages=true")),
-    burst_row("256 B, batch_signatures", Burst(256, 60_000, SHARED_SIGNATURES)),
+    burst_row("256 B, single signatures", Burst(256, 30_000, SINGLE_SIGNATURES)),
     burst_row("8 KB", Burst(8000, 4000), USUAL),
     burst_row("256 B from a log", Burst(256, 10_000, sender_has_log=True)),
-    burst_row("256 B from a log, batch_signatures", Burst(256, 10_000, SHARED_SIGNATURES, sender_has_log=True)),
-    burst_row(
-        "256 B from a log, batch_signatures, 32 pending calls",
-        Burst(256, 15_000, SHARED_SIGNATURES, sender_has_log=True, pending=32),
-    ),
+    burst_row("256 B from a log, 32 pending calls", Burst(256, 15_000, sender_has_log=True, pending=32)),
     burst_row("100 KB between two logs", Burst(100_000, 600, sender_has_log=True, receiver_has_log=True)),
     Row("near", "catching up a log", log, ("dtt", "tcp"), runs=3),
     Row("near", "one message of 256 B", lone, runs=3),

@@ -74,7 +74,7 @@ pin! {
         "Absence Outbox Replacement Confirm Sync SmallLog SmallQueue SlowReader SlowLink";
 
     the_guarantees_hold_with_each_option: [9614, 1904, 2649],
-        "Managed Light Skip Unordered BatchSignatures History HistoryAge LargePayloads Pause Suspension WrongClock";
+        "Managed Light Skip Unordered SingleSignatures History HistoryAge LargePayloads Pause Suspension WrongClock";
 
     the_guarantees_hold_after_crashes: [823, 53],
         "Kill PowerLoss PowerCut Departure redo_replayed";

@@ -5399,10 +5399,9 @@ public struct DeliveryConfig: Equatable, Hashable {
      */
     public var slowMembers: SlowMembers?
     /**
-     * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-     * With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
-     * the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
-     * holds fewer. Default: false.
+     * Whether small messages that wait together share one signature, which makes bursts several times faster. No
+     * message waits for another one. Turn it off for members of 0.1.12 on weak links, to whom such a message is up
+     * to 161 bytes larger. Default: true.
      */
     public var batchSignatures: Bool?
     /**
@@ -5461,10 +5460,9 @@ public struct DeliveryConfig: Equatable, Hashable {
          * `skip` them, which the neighbor reports as missed. Default: wait.
          */slowMembers: SlowMembers? = nil,
         /**
-         * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-         * With a log, only broadcasts that are pending together share one, and one call at a time is slower than without
-         * the option. Messages that share a signature are up to 161 bytes larger, so they slow a weak link, and a log
-         * holds fewer. Default: false.
+         * Whether small messages that wait together share one signature, which makes bursts several times faster. No
+         * message waits for another one. Turn it off for members of 0.1.12 on weak links, to whom such a message is up
+         * to 161 bytes larger. Default: true.
          */batchSignatures: Bool? = nil,
         /**
          * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
@@ -5939,8 +5937,9 @@ public struct LogConfig: Equatable, Hashable {
      */
     public var keep: Millis?
     /**
-     * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-     * authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
+     * The size limit of this topic's log, in bytes. Beyond it, the log deletes the messages that it has stored
+     * first, except those of authors with few messages. Unless this limit is given, the log also keeps its own
+     * node's unconfirmed messages. Default: 256MiB. Limits: 1B to 4095MiB.
      */
     public var size: UInt32?
     /**
@@ -5974,8 +5973,9 @@ public struct LogConfig: Equatable, Hashable {
          * member. Default: 90d. Limits: 1s to 36500d.
          */keep: Millis? = nil,
         /**
-         * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
-         * authors with few messages. Default: 256MiB. Limits: 1B to 4095MiB.
+         * The size limit of this topic's log, in bytes. Beyond it, the log deletes the messages that it has stored
+         * first, except those of authors with few messages. Unless this limit is given, the log also keeps its own
+         * node's unconfirmed messages. Default: 256MiB. Limits: 1B to 4095MiB.
          */size: UInt32? = nil,
         /**
          * How long a join waits for another process that has the log open, such as the worker that this one replaces. A

@@ -86,7 +86,14 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
         1 => {
             let sessions = vec![(session(swarm, input), ranges(input))];
             Request::Want(
-                Want { sessions, max_payload: number(input), partial: Vec::new(), max_bytes: None }.to_bytes(),
+                Want {
+                    sessions,
+                    max_payload: number(input),
+                    partial: Vec::new(),
+                    max_bytes: None,
+                    reads_short_form: false,
+                }
+                .to_bytes(),
             )
         }
         _ => {

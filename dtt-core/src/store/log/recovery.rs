@@ -338,6 +338,8 @@ impl Recovery<'_> {
         };
         state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
         state.runs.extend_to(last);
+        // Without its record of progress, a log counts all its entries anew.
+        state.progress.counts_proofs_up_to.get_or_insert(if lacks_progress { 0 } else { last });
         state.first = bounds.map_or(last + 1, |(first, _)| first);
         state.old = last;
         state.cached_after = last;
@@ -410,7 +412,7 @@ impl Recovery<'_> {
         let recorded_bytes = std::mem::take(&mut state.metadata.bytes);
         tables.snapshot(&self.log.file.topic, OnMismatch::Rebuild)?.read(0..=u64::MAX, |position, sealed| {
             let entry = self.log.decrypt_entry(position, sealed);
-            let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
+            let size = entry.as_ref().map_or(sealed.len() as u64, |it| state.progress.counted_size(position, it));
             state.metadata.bytes += size;
             is_intact &= entry.is_some();
             let Some(Entry::Message(message)) = &entry else { return true };

@@ -115,7 +115,7 @@ impl Found {
             return false;
         }
         if self.positions.insert(position) {
-            *self.bytes.entry(id).or_default() += entry.size() as u64;
+            *self.bytes.entry(id).or_default() += state.progress.counted_size(position, entry);
         }
         true
     }

@@ -8,6 +8,7 @@ mod outages;
 #[cfg(unix)]
 mod ownership;
 mod pages;
+mod proofs;
 mod sparing;
 mod stale;
 mod topics;

@@ -41,7 +41,7 @@ use crate::{
             schema::{IndexKey, Metadata, Name},
         },
         memory::{
-            entry::{Entry, PartialRecord, Stored},
+            entry::{Entry, OVERHEAD, PartialRecord, Stored},
             log_index::{Coverage, IndexChanges},
         },
         proto::{Held, Session},
@@ -49,6 +49,7 @@ use crate::{
     wire::{
         LogKey,
         v2::{
+            Envelope,
             piece::Piece,
             replication::{MAX_AGE, hash64},
         },
@@ -174,6 +175,23 @@ pub(crate) struct Progress {
     pub(super) has_caught_up_on_values: Option<bool>,
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) resume_point: Option<ResumePoint>,
+    /// An earlier release has counted the entries up to this position with their proofs. `None` if such a release has written this.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) counts_proofs_up_to: Option<u64>,
+}
+
+impl Progress {
+    /// What an entry counts for in `log.size`. The proof of a shared signature is left out, so that a log holds as many messages whether or
+    /// not their authors share signatures.
+    pub(super) fn counted_size(&self, position: u64, entry: &Entry) -> u64 {
+        let uncounted = match entry {
+            Entry::Message(message) if Some(position) > self.counts_proofs_up_to => {
+                Envelope::proof_length(&message.envelope)
+            }
+            _ => 0,
+        };
+        (entry.size() - uncounted) as u64
+    }
 }
 
 /// What this node has written, and no member has confirmed.
@@ -256,7 +274,7 @@ impl State {
 
         let mut bytes = 0;
         for (position, entry) in &self.unwritten.entries {
-            bytes += entry.size() as u64;
+            bytes += self.progress.counted_size(*position, entry);
             if let Entry::Message(message) = entry
                 && let Some((id, number)) = message.id()
             {
@@ -412,12 +430,13 @@ impl Log {
             // Reusing the position keeps readers from getting it twice.
             Some(position) => {
                 session.damaged.remove(&position);
+                let entry = Entry::Message(Stored { late: session.was_late(number), ..message });
                 if session.annex.placeholders.remove(number) {
-                    session.bytes += message.size() as u64;
-                    state.metadata.bytes += message.size() as u64;
+                    let growth = state.progress.counted_size(position, &entry) - OVERHEAD as u64;
+                    session.bytes += growth;
+                    state.metadata.bytes += growth;
                 }
-                let is_late = session.was_late(number);
-                self.queue(state, position, session_id, Entry::Message(Stored { late: is_late, ..message }));
+                self.queue(state, position, session_id, entry);
             }
             None => {
                 if message.late {
@@ -452,13 +471,14 @@ impl Log {
         state.unwritten.runs |= begins_run;
         state.pending_messages.extend(matches!(entry, Entry::Message(_)).then_some(position));
         state.progress.retention.note(position, now, self.keep_ms);
-        state.metadata.bytes += entry.size() as u64;
-        state.held.sessions.entry(session_id).or_default().bytes += entry.size() as u64;
+        let size = state.progress.counted_size(position, &entry);
+        state.metadata.bytes += size;
+        state.held.sessions.entry(session_id).or_default().bytes += size;
         self.queue(state, position, session_id, entry);
     }
 
     fn queue(&self, state: &mut State, position: u64, session_id: SessionId, entry: Entry) {
-        state.pending_bytes += entry.size() as u64;
+        state.pending_bytes += state.progress.counted_size(position, &entry);
         // A repaired entry has an old position.
         if position > state.cache.back().map_or(state.cached_after, |(last, _)| *last) {
             state.cache_bytes += entry.size();

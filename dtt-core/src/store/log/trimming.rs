@@ -163,7 +163,7 @@ impl<'a> Scan<'a> {
         let is_only_copy = matches!(&entry, Some(Entry::Message(message)) if self.only_copies.contains(message));
         let has_come_back = entry.as_ref().is_some_and(|entry| self.was_trimmed(entry));
         let (removal, keys) = match entry {
-            Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
+            Some(entry) => (removal(log, position, &entry), log.index_keys_of(&entry)),
             None => self.removal_of_damaged(snapshot, position, sealed)?,
         };
 
@@ -312,12 +312,12 @@ fn count_trimmed_at_start(log: &Log, state: &mut State, chosen: &Selection, expi
     }
 }
 
-fn removal(position: u64, entry: &Entry) -> Removal {
+fn removal(log: &Log, position: u64, entry: &Entry) -> Removal {
     let numbers = match entry {
         Entry::Message(message) => message.id().map(|(session_id, number)| (session_id, number, number + 1, true)),
         Entry::Gap { session_id, first, end } => Some((*session_id, *first, *end, false)),
     };
-    Removal { position, size: entry.size() as u64, numbers }
+    Removal { position, size: log.lock().progress.counted_size(position, entry), numbers }
 }
 
 fn remove(state: &mut State, Removal { position, size, numbers }: Removal) {

@@ -385,7 +385,7 @@ impl Writer {
             {
                 state.held.sessions.entry(id).and_modify(|session| _ = session.unwritten.remove(number));
             }
-            state.pending_bytes -= entry.size() as u64;
+            state.pending_bytes -= state.progress.counted_size(position, &entry);
             if state.pending_messages.front() == Some(&position) {
                 state.pending_messages.pop_front();
             }

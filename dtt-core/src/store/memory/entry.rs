@@ -83,7 +83,7 @@ impl Stored {
 }
 
 impl Entry {
-    /// What it counts for in `log.size`.
+    /// Its bytes with their overhead.
     pub(crate) fn size(&self) -> usize {
         OVERHEAD + if let Self::Message(stored) = self { stored.size() } else { 0 }
     }

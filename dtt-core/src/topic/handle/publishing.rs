@@ -95,7 +95,11 @@ impl Topic {
             // Another call may publish the message at any moment, so no timeout may say that nothing was sent.
             Accepted::Gathered(gathered) => {
                 send_order::end_turn();
-                self.v2_features()?.publisher.finish(gathered).await
+                // A lone call ends on its caller's thread. If it yielded, the bindings would hand it to another thread and back.
+                if self.inner.send_order.broadcasts.has_calls() {
+                    tokio::task::yield_now().await;
+                }
+                self.v2_features()?.publisher.finish(gathered)
             }
         }
     }

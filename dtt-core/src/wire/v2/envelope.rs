@@ -4,7 +4,7 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use super::merkle;
 use crate::wire::TopicId;
 
-const MAGIC: u8 = 0xD2;
+pub(super) const MAGIC: u8 = 0xD2;
 const NEIGHBORS_ONLY: u8 = 1;
 const UNSIGNED: u8 = 2;
 const DETACHED: u8 = 4;
@@ -17,7 +17,9 @@ const DOMAIN: &[u8] = b"dtt/2 message";
 const BATCH_DOMAIN: &[u8] = b"dtt/2 batch";
 const SIGNATURE: usize = 64;
 /// Everything before the payload.
-const HEAD: usize = 1 + 1 + 32 + 3 * 8;
+pub(super) const HEAD: usize = 1 + 1 + 32 + 3 * 8;
+/// The most bytes after the payload: the hashes of a proof, their count, and the signature.
+pub(super) const MAX_TRAILER: usize = merkle::MAX_DEPTH * size_of::<merkle::Hash>() + 1 + SIGNATURE;
 
 /// What an envelope says about its message, apart from the author and the payload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -195,7 +197,7 @@ impl Envelope {
 
     /// How many bytes a shared signature adds to an envelope, at most.
     #[cfg(feature = "net")]
-    pub(crate) const MAX_PROOF: usize = merkle::MAX_DEPTH * size_of::<merkle::Hash>() + 1;
+    pub(crate) const MAX_PROOF: usize = MAX_TRAILER - SIGNATURE;
     /// The messages that share one signature. The format allows twice as many, but their longer proofs would slow a weak link.
     #[cfg(feature = "net")]
     const MAX_BATCH: usize = 32;
@@ -253,6 +255,12 @@ impl Envelope {
         runs.filter(|run| is_signed(&run[0])).count()
     }
 
+    /// How many bytes an envelope has only because it shares its signature.
+    #[cfg(feature = "net")]
+    pub(crate) fn proof_length(bytes: &[u8]) -> usize {
+        trailer_length(bytes).saturating_sub(SIGNATURE)
+    }
+
     /// Whether these bytes begin like an envelope whose payload is elsewhere.
     pub(crate) fn claims_detached(bytes: &[u8]) -> bool {
         matches!(bytes, [MAGIC, flags, ..] if flags & DETACHED != 0)
@@ -271,7 +279,7 @@ impl Envelope {
     }
 }
 
-fn write(out: &mut Vec<u8>, flags: u8, author: &[u8; 32], head: &Head, payload: &[u8]) {
+pub(super) fn write(out: &mut Vec<u8>, flags: u8, author: &[u8; 32], head: &Head, payload: &[u8]) {
     let neighbors_only = if head.neighbors_only { NEIGHBORS_ONLY } else { 0 };
     let detached = if head.detached { DETACHED } else { 0 };
     out.extend_from_slice(&[MAGIC, flags | neighbors_only | detached]);
@@ -295,6 +303,21 @@ fn read(bytes: &[u8; HEAD]) -> (u8, [u8; 32], Head) {
     let neighbors_only = flags & NEIGHBORS_ONLY != 0;
     let detached = flags & DETACHED != 0;
     (flags, author, Head { session: number(0), number: number(1), sent_ms: number(2), neighbors_only, detached })
+}
+
+/// The flags, the author, the numbers and all further bytes, if these bytes begin like an envelope.
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(super) fn split_head(bytes: &[u8]) -> Option<(u8, [u8; 32], Head, &[u8])> {
+    let (first, rest) = bytes.split_first_chunk::<HEAD>().filter(|(first, _)| first[0] == MAGIC)?;
+    let (flags, author, head) = read(first);
+    Some((flags, author, head, rest))
+}
+
+/// How many bytes follow the payload: those of the proof and the signature. It is 0 for a malformed envelope.
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(super) fn trailer_length(bytes: &[u8]) -> usize {
+    let is_signed = bytes.get(1).is_some_and(|flags| flags & UNSIGNED == 0);
+    split_signed(bytes).filter(|_| is_signed).map_or(0, |(body, ..)| bytes.len() - body.len())
 }
 
 /// Head and payload, the Merkle proof if there is one, and the signature.

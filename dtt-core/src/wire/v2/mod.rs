@@ -52,6 +52,11 @@ pub mod replication;
 pub(crate) mod replication;
 mod reply;
 mod root;
+#[cfg(any(feature = "simulation", feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod short_form;
+#[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
+pub(crate) mod short_form;
 mod slot;
 #[cfg(all(test, feature = "net"))]
 mod tests;

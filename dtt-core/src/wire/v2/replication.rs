@@ -292,6 +292,9 @@ pub struct Want {
     pub partial: Vec<([u8; 32], Ranges)>,
     /// The responder stops reading its log once it has sent so many bytes. A message counts 512 more than its envelope and its payload.
     pub max_bytes: Option<u64>,
+    /// Whether the envelopes may come in [short form](super::short_form).
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub reads_short_form: bool,
 }
 
 /// Request 9: asks for the [`Have`] that confirms one message, once a log has written it and read it back.

@@ -57,8 +57,10 @@ fn each_request_begins_with_its_number() {
     assert_request(AwaitStored { id: SESSION, number: 8 }, &[&[14], &AUTHOR, &[7, 1, 8]]);
 
     let sessions = vec![(SESSION, Ranges::of(2, 5))];
-    let want = Want { sessions, max_payload: 6, partial: Vec::new(), max_bytes: Some(4) };
-    assert_request(want, &[&[8, 1], &AUTHOR, &[7, 1, 1, 2, 5, 6, 0, 1, 4]]);
+    let want = Want { sessions, max_payload: 6, partial: Vec::new(), max_bytes: Some(4), reads_short_form: true };
+    let released = [&[8, 1][..], &AUTHOR, &[7, 1, 1, 2, 5, 6, 0, 1, 4]].concat();
+    assert_request(want.clone(), &[&released, &[1]]);
+    assert_eq!(Want::decode(&released), Some(Want { reads_short_form: false, ..want }));
 
     let remove = Command::Remove { key: AUTHOR, skips_collection: true, version: Some(7) };
     assert_request(access::Request::Command(remove), &[&[10, 3, 3], &AUTHOR, &[1, 1, 7]]);

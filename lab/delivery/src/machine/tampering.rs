@@ -2,6 +2,14 @@
 
 use std::{fmt::Debug, sync::Arc};
 
+use dtt_core::{
+    simulation::short_frames,
+    wire::v2::short_form::{PreviousEnvelope, ShortResponse},
+};
+
+/// The kind of the control request that fetches messages.
+const WANT: u8 = 8;
+
 /// Where a frame is sent.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place {
@@ -27,13 +35,23 @@ pub(super) struct Rewriter {
     pub(super) place: Place,
     awaits_header: bool,
     partial: Vec<u8>,
+    /// The state of a stream of gossip, and that of a response.
+    previous: PreviousEnvelope,
+    response: ShortResponse,
 }
 
 impl Rewriter {
     pub(super) fn new(tamper: Arc<dyn Tamper>, is_response: bool) -> Self {
         let has_wrong_header = !is_response && tamper.spoils_header();
         let place = Place { request: None, is_response, index: 0, has_wrong_header };
-        Self { tamper, place, awaits_header: !is_response, partial: Vec::new() }
+        Self {
+            tamper,
+            place,
+            awaits_header: !is_response,
+            partial: Vec::new(),
+            previous: Default::default(),
+            response: Default::default(),
+        }
     }
 
     /// The bytes to send for the frames that these bytes complete.
@@ -50,7 +68,8 @@ impl Rewriter {
                 frame[rand::random_range(0..32)] ^= u8::from(self.place.has_wrong_header);
                 vec![frame]
             } else {
-                let frames = self.tamper.rewrite(self.place, frame);
+                let whole = self.restore(&frame);
+                let frames = self.tamper.rewrite(self.place, whole);
                 self.place.index += 1;
                 frames
             };
@@ -60,5 +79,15 @@ impl Rewriter {
             }
         }
         out
+    }
+
+    /// A tamperer gets whole frames, and sends them whole. So it can change or drop one without spoiling the later ones.
+    fn restore(&mut self, frame: &[u8]) -> Vec<u8> {
+        let whole = match (self.place.request, self.place.is_response) {
+            (None, _) => short_frames::restore(frame.into(), &mut self.previous),
+            (Some(WANT), true) => self.response.restore(frame.to_vec().into()),
+            _ => return frame.to_vec(),
+        };
+        whole.expect("the engine has written the frame").into()
     }
 }

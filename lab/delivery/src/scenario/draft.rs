@@ -197,7 +197,7 @@ impl Draft {
         self.set(Feature::SmallMaxPayload, |member| member.max_payload = 10_000);
         self.set(Feature::Light, |member| member.is_light = true);
         self.set(Feature::Skip, |member| member.skips = true);
-        self.set(Feature::BatchSignatures, |member| member.batches = true);
+        self.set(Feature::SingleSignatures, |member| member.batches = false);
         self.set(Feature::History, |member| member.wants_history = true);
         self.set(Feature::Unordered, |member| member.is_unordered = true);
         for member in self.members_with(Feature::HistoryAge) {

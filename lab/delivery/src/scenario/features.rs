@@ -40,7 +40,7 @@ pub(crate) enum Feature {
     SmallMaxPayload,
     Light,
     Skip,
-    BatchSignatures,
+    SingleSignatures,
     History,
     HistoryAge,
     /// `delivery.in_order` is false.
@@ -177,7 +177,7 @@ const PERCENTAGES: [(Feature, u32); 90] = [
     (SmallMaxPayload, 25),
     (Light, 20),
     (Skip, 20),
-    (BatchSignatures, 25),
+    (SingleSignatures, 25),
     (History, 20),
     (HistoryAge, 20),
     (Unordered, 15),

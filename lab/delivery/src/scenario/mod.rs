@@ -192,7 +192,7 @@ impl Default for Member {
             starts_first: false,
             is_light: false,
             skips: false,
-            batches: false,
+            batches: true,
             small_cache: false,
             max_payload: 1 << 20,
             values_size: None,

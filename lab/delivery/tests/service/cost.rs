@@ -125,10 +125,8 @@ fn a_lone_message_costs_a_log_two_pages_and_survives_a_loss_of_power() {
 #[test]
 fn shared_signatures_add_no_delay_and_pass_through_a_log() {
     simulate(async |mut world| {
-        let (keeper, options) =
-            (Machine::new(&mut world).found().await, DeliveryConfig::builder().batch_signatures(true));
-        let (author, mut events) =
-            (world.peer().await.meet_with(&keeper, with(options)).await, keeper.topic.subscribe());
+        let keeper = Machine::new(&mut world).found().await;
+        let (author, mut events) = (world.peer().await.meet(&keeper).await, keeper.topic.subscribe());
         sleep(seconds(3.0)).await;
         for number in 0..2 {
             author.publish(numbered(number..number + 1, 4)).await;
@@ -139,7 +137,7 @@ fn shared_signatures_add_no_delay_and_pass_through_a_log() {
             receives(&mut events, 2..100).await;
         })
         .await;
-        assert!(bytes > 98 * (165 + 3 * 32), "they have proofs");
+        assert!(bytes < 98 * 122, "{bytes} bytes are fewer than those of whole envelopes with single signatures");
         // On both sides of the room for a proof, and of an envelope.
         let sizes = [(100..140, 3742), (140..180, 3743), (180..182, 3936), (182..200, 4)];
         author.publish(sizes.into_iter().flat_map(|(numbers, size)| numbered(numbers, size)).collect()).await;

@@ -65,7 +65,7 @@ fn a_flush_fails_if_the_disk_refuses_it() {
 #[test]
 fn a_message_survives_its_process_once_broadcast_has_returned() {
     simulate(async |mut world| {
-        for options in ["log.path=/log", "log.path=/log,delivery.batch_signatures=true"] {
+        for options in ["log.path=/log", "log.path=/log,delivery.batch_signatures=false"] {
             let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
             let member = machine.start().await.join_with(&ticket, with_options(options)).await;
             let victim = member.clone();

@@ -1,14 +1,20 @@
-//! An author with a log and `delivery.batch_signatures`, whose pending broadcasts share a signature and a write to the journal.
+//! An author with a log, whose pending broadcasts share a signature and a write to the journal.
 
-use std::pin::pin;
+use std::{
+    pin::pin,
+    sync::{Arc, Mutex},
+};
 
 use dtt_core::{ErrorKind, Ticket, Topic};
 use futures_util::future::{join_all, poll_immediate};
 use tokio::time::sleep;
 
-use crate::{machine::lock, script::*, world::*};
+use crate::{access::tamper, machine::lock, script::*, world::*};
 
-const SHARING: &str = "log.path=/log,delivery.batch_signatures=true";
+/// The kind of the control request that fetches messages.
+const WANT: u8 = 8;
+const SHARING: &str = "log.path=/log";
+const SIGNING_SINGLY: &str = "log.path=/log,delivery.batch_signatures=false";
 
 /// Begins all broadcasts before it awaits any, as the bindings do. Returns each one's number.
 async fn post_together(topic: &Topic, contents: Vec<Vec<u8>>) -> Vec<Result<u64, ErrorKind>> {
@@ -17,11 +23,31 @@ async fn post_together(topic: &Topic, contents: Vec<Vec<u8>>) -> Vec<Result<u64,
     results.into_iter().map(|result| result.map(|id| id.number).map_err(|error| error.kind())).collect()
 }
 
+/// While this is held, each other call has a pending one beside it, and so lets other tasks run before it publishes.
+fn pending_call(topic: &Topic) -> impl Future + use<> {
+    topic.send_in_order(|_| async { Ok(()) })
+}
+
+/// The sizes of the envelopes that a keeper fetches from this author.
+async fn fetched_sizes(world: &mut World, author: &Member, count: u32) -> Vec<usize> {
+    let sizes = Arc::new(Mutex::new(Vec::new()));
+    let seen = sizes.clone();
+    tamper(&author.peer, move |place, frame| {
+        if place.is_response && place.request == Some(WANT) && !frame.is_empty() {
+            lock(&seen).push(frame.len());
+        }
+        None
+    });
+    let keeper = Machine::new(world).meet(author).await;
+    receives(&mut keeper.subscribe_after(0).await, 0..count).await;
+    lock(&sizes).clone()
+}
+
 #[test]
-fn only_pending_calls_with_the_option_share_a_signature() {
+fn only_pending_calls_share_a_signature_and_its_proofs_take_no_room_from_the_log() {
     simulate(async |mut world| {
-        let mut stored = Vec::new();
-        for (options, is_pending) in [("log.path=/log", true), (SHARING, false), (SHARING, true)] {
+        // Among 16 messages, a proof has four hashes of 32 bytes and their count.
+        for (options, is_pending, proof) in [(SIGNING_SINGLY, true, 0), (SHARING, false, 0), (SHARING, true, 129)] {
             let author = Machine::new(&mut world).start().await;
             let author = author.join_with(&Ticket::random(), with_options(options)).await;
             let contents = numbered(0..16, 100);
@@ -30,11 +56,23 @@ fn only_pending_calls_with_the_option_share_a_signature() {
             } else {
                 assert_eq!(millis(author.publish(contents)).await, 0);
             }
-            stored.push(author.topic.stats().stored_bytes);
+            assert_eq!(fetched_sizes(&mut world, &author, 16).await, [100 + 122 + proof; 16]);
+            assert_eq!(author.topic.stats().stored_bytes, 16 * (100 + 122 + 128));
         }
+    });
+}
 
-        // Among 16 messages, a proof has four hashes of 32 bytes and their count.
-        assert_eq!(stored, [stored[0], stored[0], stored[0] + 16 * (4 * 32 + 1)]);
+#[test]
+fn a_lone_call_has_ended_after_its_first_poll() {
+    simulate(async |mut world| {
+        let author = Machine::new(&mut world).start().await.join_with(&Ticket::random(), with_options(SHARING)).await;
+        sleep(seconds(5.0)).await;
+        let calls = |topic: Topic| async move {
+            assert!(poll_immediate(topic.broadcast("plain")).await.is_some());
+            let ordered = topic.send_in_order(|topic| async move { topic.broadcast("ordered").await });
+            assert!(poll_immediate(ordered).await.is_some());
+        };
+        author.call(calls).await;
     });
 }
 
@@ -71,9 +109,11 @@ fn a_call_that_fails_or_is_given_up_uses_no_number() {
         lock(&machine.disk).is_full = false;
 
         let give_up = |topic: Topic| async move {
+            let pending = pending_call(&topic);
             for content in numbered(100..400, 10) {
                 assert!(poll_immediate(topic.post(content)).await.is_none());
             }
+            drop(pending);
             post_together(&topic, numbered(0..2, 10)).await
         };
         assert_eq!(author.call(give_up).await, [Ok(0), Ok(1)]);
@@ -90,6 +130,7 @@ fn no_call_waits_for_pending_ones_that_the_program_does_not_poll() {
         let machine = Machine::new(&mut world);
         let author = machine.start().await.join_with(&Ticket::random(), with_options(SHARING)).await;
         let calls = |topic: Topic| async move {
+            let pending = pending_call(&topic);
             // These take all the room in gossip's queue.
             let mut resting = Vec::from_iter(numbered(0..32, 3600).into_iter().map(|it| Box::pin(topic.post(it))));
             for call in &mut resting {
@@ -99,6 +140,7 @@ fn no_call_waits_for_pending_ones_that_the_program_does_not_poll() {
 
             let mut last = pin!(topic.post(numbered(33..34, 10).remove(0)));
             assert!(poll_immediate(&mut last).await.is_none());
+            drop(pending);
             topic.flush().await.unwrap();
         };
         author.call(calls).await;

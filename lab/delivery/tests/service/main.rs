@@ -41,6 +41,7 @@ mod replication;
 mod requests;
 mod resuming;
 mod script;
+mod short_frames;
 mod slow;
 mod stalls;
 mod store;

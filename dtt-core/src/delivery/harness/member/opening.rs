@@ -77,6 +77,7 @@ impl Member {
             max_payload: self.max_payload,
             partial: vec![],
             max_bytes: None,
+            reads_short_form: false,
         };
         self.request(id.peer, self.stream_of(id), Request::Want(want.to_bytes()));
         self.add_task(id, Kind::Want { sessions, timeout, has_payloads: true }, timeout);

@@ -93,7 +93,7 @@ fn messages_that_wait_for_a_shared_signature_are_answered_for() {
     simulate(async |mut world| {
         let machine = Machine::new(&mut world);
         let keeper = machine.found().await;
-        let author = world.peer().await.meet_with(&keeper, with_options("delivery.batch_signatures=true")).await;
+        let author = world.peer().await.meet(&keeper).await;
         sleep(seconds(3.0)).await;
         lock(&machine.disk).is_slow = true;
         let node = author.peer.node.clone();
@@ -114,7 +114,7 @@ fn messages_that_gossip_has_not_taken_for_signing_are_answered_for() {
     simulate(async |mut world| {
         let machine = Machine::new(&mut world);
         let keeper = machine.found().await;
-        let author = world.peer().await.meet_with(&keeper, with_options("delivery.batch_signatures=true")).await;
+        let author = world.peer().await.meet(&keeper).await;
         sleep(seconds(3.0)).await;
         machine.set_rate(100_000);
         let node = author.peer.node.clone();
