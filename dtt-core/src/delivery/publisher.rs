@@ -201,6 +201,11 @@ impl Publisher {
         Ok((message, (session, number)))
     }
 
+    /// Whether a gathered message should let further calls begin. A message is part of a burst if the log is still writing an earlier one.
+    pub(crate) fn expects_more_calls(&self) -> bool {
+        self.joint_calls.should_yield() && self.delivery.log.as_ref().is_some_and(|log| log.has_pending_entries())
+    }
+
     /// Publishes a gathered message together with those of the other calls that are pending. Returns its session and number.
     pub(crate) fn finish(&self, mut gathered: Gathered) -> Result<(u64, u64)> {
         if let Some(outcome) = gathered.outcome() {

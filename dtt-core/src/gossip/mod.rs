@@ -36,6 +36,7 @@ mod readiness;
 #[cfg(feature = "net")]
 mod service;
 #[cfg(feature = "net")]
+#[cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
 pub mod short_frames;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod timers;

@@ -138,7 +138,7 @@ pin! {
     a_log_keeps_a_confirmed_backlog_its_only_copies_and_what_its_saved_limits_keep: [20107, 20370, 20029],
         "Backlog SmallDefaults SavedLimits";
 
-    a_program_with_a_log_has_to_get_the_messages_of_its_downtime: [665],
+    a_program_with_a_log_has_to_get_the_messages_of_its_downtime: [614],
         "Absence",
         FirstSubscriberStartsAtPresent => "contract 9: the program of member";
 

@@ -493,6 +493,10 @@ impl Log {
         (self.size / 4).clamp(MIN_PENDING, MAX_PENDING)
     }
 
+    pub(crate) fn has_pending_entries(&self) -> bool {
+        self.lock().pending_bytes > 0
+    }
+
     /// Whether the pending bytes are below their limit.
     pub(crate) fn has_capacity(&self) -> bool {
         self.lock().pending_bytes < self.max_pending()

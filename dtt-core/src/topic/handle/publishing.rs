@@ -95,11 +95,11 @@ impl Topic {
             // Another call may publish the message at any moment, so no timeout may say that nothing was sent.
             Accepted::Gathered(gathered) => {
                 send_order::end_turn();
-                // A lone call ends on its caller's thread. If it yielded, the bindings would hand it to another thread and back.
-                if self.inner.send_order.broadcasts.has_calls() {
+                let publisher = &self.v2_features()?.publisher;
+                if self.inner.send_order.broadcasts.has_calls() || publisher.expects_more_calls() {
                     tokio::task::yield_now().await;
                 }
-                self.v2_features()?.publisher.finish(gathered)
+                publisher.finish(gathered)
             }
         }
     }

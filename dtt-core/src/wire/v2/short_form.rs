@@ -5,6 +5,8 @@
 //!
 //! A payload is never compared with another one. Otherwise the sizes of encrypted packets would tell what two payloads have in common.
 
+#![cfg_attr(not(any(feature = "simulation", feature = "fuzzing")), allow(unreachable_pub))]
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 

@@ -68,11 +68,50 @@ fn a_lone_call_has_ended_after_its_first_poll() {
         let author = Machine::new(&mut world).start().await.join_with(&Ticket::random(), with_options(SHARING)).await;
         sleep(seconds(5.0)).await;
         let calls = |topic: Topic| async move {
-            assert!(poll_immediate(topic.broadcast("plain")).await.is_some());
-            let ordered = topic.send_in_order(|topic| async move { topic.broadcast("ordered").await });
-            assert!(poll_immediate(ordered).await.is_some());
+            for _ in 0..40 {
+                assert!(poll_immediate(topic.broadcast("plain")).await.is_some());
+                sleep(seconds(1.0)).await;
+                let ordered = topic.send_in_order(|topic| async move { topic.broadcast("ordered").await });
+                assert!(poll_immediate(ordered).await.is_some());
+                sleep(seconds(1.0)).await;
+            }
         };
         author.call(calls).await;
+    });
+}
+
+/// Like the bindings, this polls each call once as it begins. Returns how many calls had not ended then.
+async fn post_eagerly(topic: &Topic, contents: Vec<Vec<u8>>, max_pending: usize) -> usize {
+    let mut pending = Vec::new();
+    let mut yields = 0;
+    for content in contents {
+        let mut call = Box::pin(topic.send_in_order(|topic| async move { topic.broadcast(content).await }));
+        if poll_immediate(&mut call).await.is_none() {
+            pending.push(call);
+            yields += 1;
+        }
+        if pending.len() == max_pending {
+            join_all(pending.drain(..)).await;
+        }
+    }
+    join_all(pending).await;
+    yields
+}
+
+#[test]
+fn a_burst_shares_signatures_if_its_program_overlaps_the_calls_and_otherwise_rarely_yields() {
+    simulate(async |mut world| {
+        for (max_pending, expected_yields, expected_shared) in [(1, 1..10, 0..1), (16, 150..200, 150..200)] {
+            let author = Machine::new(&mut world).start().await;
+            let author = author.join_with(&Ticket::random(), with_options(SHARING)).await;
+            sleep(seconds(5.0)).await;
+            let burst =
+                move |topic: Topic| async move { post_eagerly(&topic, numbered(0..200, 100), max_pending).await };
+            let yields = author.call(burst).await;
+            let sizes = fetched_sizes(&mut world, &author, 200).await;
+            let shared = sizes.iter().filter(|size| **size > 100 + 122).count();
+            assert!(expected_yields.contains(&yields) && expected_shared.contains(&shared), "{yields}, {shared}");
+        }
     });
 }
 
