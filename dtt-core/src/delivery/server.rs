@@ -28,7 +28,7 @@ use crate::{
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
     wire::v2::{
-        Detached,
+        Detached, Envelope,
         replication::{AwaitStored, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
         short_form::ShortResponse,
     },
@@ -123,7 +123,7 @@ impl Delivery {
         let this = self.clone();
         let frames =
             move |message: Stored| if this.may_offer(&message.envelope) { frames(message) } else { Vec::new() };
-        let charge = |this: Arc<Self>| move |frame: Bytes| this.may_send(peer, frame.len()).then_some(frame);
+        let charge = |this: Arc<Self>| move |frame: Bytes| this.may_send(peer, cost(&frame)).then_some(frame);
         let retained = stream::iter(whole.into_iter().flat_map(frames.clone())).map(charge(self.clone()));
         let logged = match self.log.clone() {
             Some(log) => read_log(log.reader().serve(logged), max_bytes.unwrap_or(u64::MAX), log, peer, frames),
@@ -253,11 +253,16 @@ fn read_log(
     });
     let allowed = batches.map(move |messages| {
         let frames: Vec<Bytes> = messages?.into_iter().flat_map(&frames).collect();
-        log.may_send(&peer, frames.iter().map(Bytes::len).sum()).then_some(frames)
+        log.may_send(&peer, frames.iter().map(cost).sum()).then_some(frames)
     });
     allowed
         .flat_map(|frames| stream::iter(frames.map_or(vec![None], |frames| frames.into_iter().map(Some).collect())))
         .boxed()
+}
+
+/// What a frame takes from a peer's budget. That budget follows the limits on held messages, which count no proofs.
+fn cost(frame: &Bytes) -> usize {
+    frame.len() - Envelope::proof_length(frame)
 }
 
 /// Drops the messages after the one that uses up the `room`, which is counted as in [`Want::max_bytes`].

@@ -129,7 +129,7 @@ impl Backlog {
 
     /// Retains a message that this node has published or delivered.
     pub(super) fn push(&mut self, now: Millis, id: SessionId, number: u64, message: Stored) {
-        let size = message.size() as u64 + OVERHEAD;
+        let size = message.counted_size() as u64 + OVERHEAD;
         let has_payload = message.payload.is_some();
         let unpushed = message.payload.as_ref().map(Bytes::len).filter(|length| *length > MAX_PUSH).unwrap_or(0);
         self.total += size;

@@ -181,8 +181,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// What an entry counts for in `log.size`. The proof of a shared signature is left out, so that a log holds as many messages whether or
-    /// not their authors share signatures.
+    /// What an entry counts for in `log.size`. [The proof](Envelope::proof_length) is left out, unless an earlier release has counted it.
     pub(super) fn counted_size(&self, position: u64, entry: &Entry) -> u64 {
         let uncounted = match entry {
             Entry::Message(message) if Some(position) > self.counts_proofs_up_to => {

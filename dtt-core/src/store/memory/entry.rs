@@ -80,6 +80,11 @@ impl Stored {
     pub(crate) fn size(&self) -> usize {
         self.envelope.len() + self.payload.as_ref().map_or(0, Bytes::len)
     }
+
+    /// Its size without [the proof](Envelope::proof_length).
+    pub(crate) fn counted_size(&self) -> usize {
+        self.size() - Envelope::proof_length(&self.envelope)
+    }
 }
 
 impl Entry {

@@ -80,7 +80,7 @@ impl MemoryStore {
     }
 
     pub(crate) fn add(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8]) {
-        if envelope.len() + OVERHEAD > self.limit || self.get(&id, number).is_some() {
+        if counted_size(envelope) > self.limit || self.get(&id, number).is_some() {
             return;
         }
         self.insert(id, number, envelope);
@@ -90,7 +90,7 @@ impl MemoryStore {
 
     /// Adds the last message of a session that is past the age limit already. It takes only free room, so it displaces nothing newer.
     pub(crate) fn add_old_tail(&mut self, id: SessionId, number: u64, envelope: &[u8]) {
-        let size = envelope.len() + OVERHEAD;
+        let size = counted_size(envelope);
         let fits = self.bytes + size <= self.limit && self.tail_bytes + size <= self.limit / TAIL_SHARE;
         if fits && self.numbers(&id).end() <= Some(number) {
             self.insert(id, number, envelope);
@@ -134,7 +134,7 @@ impl MemoryStore {
         // A copy, since a slice would keep a whole frame with its pushed payload alive.
         session.by_number.insert(number, (self.arrivals, Bytes::copy_from_slice(envelope)));
         self.arrivals += 1;
-        self.bytes += envelope.len() + OVERHEAD;
+        self.bytes += counted_size(envelope);
     }
 
     /// These messages in the order of their arrival, but each author's in sequence.
@@ -174,7 +174,7 @@ impl MemoryStore {
 
     /// Replaces the session's earlier tail, and drops the oldest tails beyond their share.
     fn keep_tail(&mut self, id: SessionId, number: u64) {
-        let size = self.get(&id, number).map_or(0, Bytes::len) + OVERHEAD;
+        let size = self.get(&id, number).map_or(OVERHEAD, |envelope| counted_size(envelope));
         self.tail_bytes += size;
         let mut replaced = self.tails.push(id, (number, size));
         while let Some((id, (number, size))) =
@@ -189,13 +189,18 @@ impl MemoryStore {
         let Some(session) = self.sessions.get_mut(id) else { return };
         session.numbers.remove(number);
         if let Some((rank, envelope)) = session.by_number.remove(&number) {
-            self.bytes -= envelope.len() + OVERHEAD;
+            self.bytes -= counted_size(&envelope);
             self.payload_bytes -= self.payloads.remove(&rank).map_or(0, |(.., content)| content.len());
         }
         if session.by_number.is_empty() {
             self.sessions.remove(id);
         }
     }
+}
+
+/// What an envelope counts for in the store's limit.
+fn counted_size(envelope: &[u8]) -> usize {
+    envelope.len() - Envelope::proof_length(envelope) + OVERHEAD
 }
 
 #[cfg(test)]

@@ -255,8 +255,8 @@ impl Envelope {
         runs.filter(|run| is_signed(&run[0])).count()
     }
 
-    /// How many bytes an envelope has only because it shares its signature.
-    #[cfg(feature = "net")]
+    /// How many bytes an envelope has only because it shares its signature. No limit on held messages counts those bytes, so a member
+    /// holds as many messages whether or not their authors share signatures.
     pub(crate) fn proof_length(bytes: &[u8]) -> usize {
         trailer_length(bytes).saturating_sub(SIGNATURE)
     }

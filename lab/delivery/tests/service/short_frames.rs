@@ -1,4 +1,4 @@
-//! What a burst of small messages costs on the wire, by gossip and in a catch-up.
+//! What a burst of small messages costs: on the wire by gossip and in a catch-up, and in the retransmission cache.
 
 use dtt_core::Ticket;
 use tokio::time::sleep;
@@ -72,6 +72,26 @@ fn shared_signatures_cost_a_current_reader_fewer_bytes_than_whole_envelopes_with
             assert!(current[way] + 40 < before[way], "{case}");
             assert!((before[way] + 120..before[way] + 170).contains(&released[way]), "whole proofs: {case}");
         }
+    });
+}
+
+#[test]
+fn a_member_without_a_log_holds_as_many_messages_with_shared_signatures_as_with_single_ones() {
+    // With its envelope and the overhead of 128 bytes, each message counts for 314 bytes of the cache's 1 MiB.
+    const HELD: u32 = 3339;
+    simulate(async |mut world| {
+        let author = world.peer().await.join(&Ticket::random()).await;
+        let reader = world.peer().await.meet(&author).await;
+        let mut events = reader.topic.subscribe();
+        sleep(seconds(10.0)).await;
+
+        reader.set_suspended(true).await;
+        sleep(seconds(10.0)).await;
+        author.publish(numbered(0..HELD, 64)).await;
+        sleep(seconds(10.0)).await;
+        assert_eq!(author.topic.stats().log_bytes, u64::from(HELD) * 314);
+        reader.set_suspended(false).await;
+        receives(&mut events, 0..HELD).await;
     });
 }
 

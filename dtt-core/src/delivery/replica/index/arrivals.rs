@@ -47,7 +47,7 @@ impl Index {
             self.store.begin_receipts(id);
             self.urgency = Urgency::Immediate;
         }
-        self.store.count_published(id, message.size());
+        self.store.count_published(id, message.counted_size());
         self.store.memory.add(now, id, number, &message.envelope);
         if let Some(content) = &message.payload {
             self.store.memory.add_payload(id, number, content, payload_limit(&self.config));
