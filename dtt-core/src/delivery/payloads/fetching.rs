@@ -37,7 +37,9 @@ const CONCURRENT_REQUESTS: usize = 5;
 /// Outstanding pieces per request. A payload with no more pieces than this is fetched from one neighbor.
 const PIPELINE_DEPTH: usize = 4;
 
-/// The depth grows to this while pieces come quickly, as in slow start. With several sources, that would get the same pieces to all members.
+/// The depth grows to this while the pieces do not wait for each other, as in slow start. With several sources, that would get the same
+/// pieces to all members. A peer that is limited to one request is excepted: its path may be long rather than full, and four pieces in each
+/// round trip would leave such a path mostly idle.
 const MAX_PIPELINE_DEPTH: usize = 16;
 
 pub(super) struct Fetching<'a, A> {
@@ -56,6 +58,9 @@ struct Plan {
     /// When the last piece came, and how long it took.
     last_piece: Instant,
     took: Duration,
+    /// The least time that a piece has taken, and whether the last one took hardly longer.
+    least_time: Option<Duration>,
+    has_room: bool,
     has_pieces: bool,
     has_one_source: bool,
     /// Peers in backoff, and when it ends.
@@ -162,6 +167,8 @@ where
             last_piece: Instant::now(),
             has_pieces: false,
             took: timers::PIECE_GRACE,
+            least_time: None,
+            has_room: false,
             has_one_source: false,
             backoffs: HashMap::new(),
             refused: BTreeSet::new(),
@@ -357,7 +364,7 @@ where
     fn want(&self, peer: PeerId, offers: &mut Offers, awaited: usize, wants: &mpsc::UnboundedSender<Bytes>) -> usize {
         let mut plan = self.plan();
         let parts = self.payload.parts.borrow();
-        let grows = plan.has_one_source && plan.took < timers::PIECE_GRACE;
+        let grows = plan.has_room && (plan.has_one_source || plan.congested.contains(&peer));
         let depth = MAX_PIPELINE_DEPTH.min(PIPELINE_DEPTH + if grows { parts.received.len() } else { 0 });
 
         let mut numbers = Vec::new();
@@ -396,8 +403,11 @@ where
         if self.payload.parts.send_if_modified(|parts| parts.add(number, piece)) {
             let mut plan = self.plan();
             let now = Instant::now();
-            plan.took =
-                plan.requested[number].map_or(timers::PIECE_GRACE, |last| now - last.at).min(timers::MAX_PIECE_TIME);
+            let took = plan.requested[number].map_or(timers::PIECE_GRACE, |last| now - last.at);
+            plan.took = took.min(timers::MAX_PIECE_TIME);
+            let least_time = plan.least_time.unwrap_or_default();
+            plan.has_room = took < least_time + timers::PIECE_GRACE;
+            plan.least_time = Some(plan.least_time.map_or(took, |least| least.min(took)));
             plan.last_piece = now;
             plan.has_pieces = true;
         }

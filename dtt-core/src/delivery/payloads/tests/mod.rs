@@ -207,6 +207,17 @@ async fn small_payloads_fill_a_long_path_and_do_not_overrun_a_slow_one() {
     Network::new(2, 1, |_| 16_000.0).stream(200, 8000).await;
 }
 
+/// A long path can look congested. Four pieces in each round trip of 1.3 s would need 21 s.
+#[tokio::test(start_paused = true)]
+async fn one_request_fills_a_long_path_and_asks_for_few_pieces_on_a_slow_one() {
+    let long = Network::new(2, 1, |_| 200_000.0);
+    let (took, _) = long.fetch_over_congested_path(MIB, Duration::from_millis(650)).await;
+    assert!(took < Duration::from_secs(13), "{took:?}");
+
+    let slow = Network::new(2, 1, |_| 16_000.0);
+    assert_eq!(slow.fetch_over_congested_path(MIB / 4, DELAY).await.1, 4);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_holder_that_is_the_only_provider_is_asked_for_pieces_with_the_request() {
     let (author, content) = (&Payloads::new(MIB), payload(20 * Detached::PIECE));

@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::*;
-use crate::base::time::sleep_until;
+use crate::{base::time::sleep_until, delivery::replica::Share};
 
 /// Members whose uplinks are limited, and who is a neighbor of whom.
 pub(super) struct Network {
@@ -42,6 +42,7 @@ fn delayed<T: Send + 'static>(
     mut source: BoxStream<'static, T>,
     uplink: Option<Arc<Uplink>>,
     bytes: fn(&T) -> usize,
+    delay: Duration,
 ) -> BoxStream<'static, T> {
     let (sender, receiver) = mpsc::unbounded_channel();
     tokio::spawn(async move {
@@ -49,7 +50,7 @@ fn delayed<T: Send + 'static>(
             if let Some(uplink) = &uplink {
                 uplink.send(bytes(&item)).await;
             }
-            if sender.send((Instant::now() + DELAY, item)).is_err() {
+            if sender.send((Instant::now() + delay, item)).is_err() {
                 break;
             }
         }
@@ -119,15 +120,41 @@ impl Network {
         let request = |peer: PeerId, wants| {
             let (member, uplink) = (self.members[peer[0] as usize].clone(), self.uplinks[peer[0] as usize].clone());
             async move {
-                let more = delayed(more(wants), None, |_| 0);
+                let more = delayed(more(wants), None, |_| 0, DELAY);
                 let response = async move { member.serve(wanted, [me as u8; 32], more, |_| true).await };
                 let response = stream::once(response).flatten().boxed();
-                Some(delayed(response, Some(uplink), Bytes::len))
+                Some(delayed(response, Some(uplink), Bytes::len, DELAY))
             }
         };
         let content = self.members[me].fetch(MESSAGE, wanted, neighbors, request).await.expect("it comes");
         assert_eq!(content.len() as u64, wanted.length);
         start.elapsed()
+    }
+
+    /// The second member fetches from the first, whose path counts as congested. Returns the time, and the most pieces that were outstanding.
+    pub(super) async fn fetch_over_congested_path(&self, length: usize, delay: Duration) -> (Duration, u64) {
+        let wanted = self.members[0].load(&payload(length));
+        let (outstanding, most) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+        let request = |_, wants| {
+            let (author, uplink) = (self.members[0].clone(), self.uplinks[0].clone());
+            let (asked, answered, most) = (outstanding.clone(), outstanding.clone(), most.clone());
+            let wants = more(wants).inspect(move |numbers| {
+                let count = numbers.as_ref().map_or(0, Bytes::len) as u64 / 4;
+                most.fetch_max(asked.fetch_add(count, Ordering::Relaxed) + count, Ordering::Relaxed);
+            });
+            let wants = delayed(wants.boxed(), None, |_| 0, delay);
+            let response = stream::once(async move { author.serve(wanted, [1; 32], wants, |_| true).await }).flatten();
+            let response = delayed(response.boxed(), Some(uplink), Bytes::len, delay).inspect(move |frame| {
+                answered.fetch_sub(u64::from(frame.len() > Detached::PIECE), Ordering::Relaxed);
+            });
+            async { Some(response.boxed()) }
+        };
+
+        let author = Provider { peer: [0; 32], is_holder: true, share: Share::One };
+        let other = Provider { peer: [2; 32], is_holder: false, share: Share::None };
+        let start = Instant::now();
+        self.members[1].fetch(MESSAGE, wanted, |_| Ok(vec![author, other]), request).await.expect("it comes");
+        (start.elapsed(), most.load(Ordering::Relaxed))
     }
 
     /// The first member sends many payloads to all others, as fast as it may. Returns how long that takes.
