@@ -207,7 +207,7 @@ impl Merge {
 
     /// Handles one event or entry. Otherwise, it returns what it waits for.
     fn step(&mut self) -> Option<Need> {
-        let lagged_at = self.log.status().borrow().lagged_at.filter(|_| !self.owed.is_first_run());
+        let lagged_at = if self.owed.is_only_live() { None } else { self.log.status().borrow().lagged_at };
         if lagged_at != self.reported_lag && lagged_at.is_some_and(|at| (self.resumed_at..=self.position).contains(&at))
         {
             self.reported_lag = lagged_at;

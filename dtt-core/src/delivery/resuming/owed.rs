@@ -19,7 +19,7 @@ const SPARE_SESSIONS: usize = 8192;
 pub(super) struct Owed {
     log: Arc<Log>,
     own: PeerId,
-    /// In the run of its first subscription, the subscriber is owed only live messages.
+    /// Whether this is the run of the subscriber's first subscription.
     is_first_run: bool,
     sessions: HashMap<SessionId, Progress>,
     /// The number of sessions at which those are forgotten that the log has forgotten.
@@ -41,6 +41,12 @@ impl Owed {
 
     pub(super) fn is_first_run(&self) -> bool {
         self.is_first_run
+    }
+
+    /// In the first run, a live event precedes each entry that the subscriber is owed, so the log's dates need not decide anything.
+    /// That ends once another process has written to the log, since its entries are there before their live events.
+    pub(super) fn is_only_live(&self) -> bool {
+        self.is_first_run && !self.log.status().borrow().had_other_writer
     }
 
     pub(super) fn progress(&mut self, id: &SessionId) -> &mut Progress {
@@ -92,7 +98,7 @@ impl Owed {
     /// The default stands for "nothing is owed beyond the live events".
     fn ask_timeline<T: Default>(&self, id: &SessionId, ask: impl FnOnce(&Timeline, Millis) -> T) -> T {
         // The log dates the point again when a member has accepted this node's clock.
-        let point = self.log.resume_point().filter(|_| !self.is_first_run && id.author != self.own);
+        let point = self.log.resume_point().filter(|_| !self.is_only_live() && id.author != self.own);
         let Some(since) = point.map(|point| point.since) else { return T::default() };
         self.log.index(|held| match held.session(id) {
             // An earlier run has published the session under another key.

@@ -305,6 +305,7 @@ impl Recovery<'_> {
             }
             status.on_disk = on_disk;
             status.lagged_at = lagged_at;
+            status.had_other_writer = true;
         });
         Ok(())
     }

@@ -124,6 +124,8 @@ pub(crate) struct Status {
     /// Whether the node is suspended, and whether the writer task has acted on that.
     pub(super) suspends: bool,
     pub(crate) is_suspended: bool,
+    /// Whether another process has written to the log during a suspension of this run.
+    pub(crate) had_other_writer: bool,
     /// The calls for which the file of a suspended node is open.
     pub(super) calls: usize,
 }

@@ -438,19 +438,56 @@ fn saving_the_position_costs_no_flush() {
     });
 }
 
+/// Resumes an app in its first run, after its extension has fetched messages of an author whom the app has never heard of.
+async fn resumed_after_an_extension(machine: &Machine, keeper: &Member, options: JoinOptions, count: u32) -> Reader {
+    let app = Reader::start(machine, keeper, options).await.takes_no_more().await;
+    app.member.set_suspended(true).await;
+    publish_earlier(keeper, 0..count).await;
+    let extension = machine.start().await.meet_with(keeper, with_options(LOG)).await;
+    assert!(sync(&extension).await);
+    extension.exit().await;
+    // With an empty queue, the subscriber reads the log's new entries before their live copies come.
+    let app = app.takes_no_more().await;
+    app.member.set_suspended(false).await;
+    app
+}
+
+#[test]
+fn what_an_extension_has_fetched_does_not_overflow_the_queue_of_an_app_in_its_first_run() {
+    simulate_seeds(1..5, async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        let options = with_options(&format!("{LOG},event_capacity=2"));
+        let app = resumed_after_an_extension(&machine, &keeper, options, 30).await;
+        sleep(seconds(10.0)).await;
+        let read = async |mut events| {
+            receives(&mut events, 0..30).await;
+            events
+        };
+        app.run(read).await.takes_no_more().await;
+    });
+}
+
+#[test]
+fn what_an_extension_has_fetched_survives_a_kill_of_an_app_in_its_first_run() {
+    simulate_seeds(1..5, async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        let app = resumed_after_an_extension(&machine, &keeper, with_options(LOG), 3).await;
+        sleep(seconds(10.0)).await;
+        app.kill().await;
+
+        let app = Reader::start(&machine, &keeper, with_options(LOG)).await;
+        app.takes(0..3, true).await.takes_no_more().await;
+    });
+}
+
 #[test]
 fn what_an_extension_has_fetched_during_a_suspension_reaches_the_app() {
     simulate_seeds(1..13, async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
         let machine = Machine::new(&mut world);
-        let app = Reader::start(&machine, &keeper, with_options(LOG)).await.takes_no_more().await;
-        app.member.set_suspended(true).await;
-        publish_earlier(&keeper, 0..3).await;
-        let extension = machine.start().await.meet_with(&keeper, with_options(LOG)).await;
-        assert!(sync(&extension).await);
-        extension.exit().await;
-
-        app.member.set_suspended(false).await;
+        let app = resumed_after_an_extension(&machine, &keeper, with_options(LOG), 3).await;
         let read = async |mut events| {
             receives(&mut events, 0..3).await;
             assert!(timeout(seconds(30.0), next_delivery(&mut events)).await.is_err());
