@@ -64,6 +64,11 @@ impl Positions {
         self.next.max(self.abandoned)
     }
 
+    /// The number that the session waits for next. An abandoned claim is awaited once more when a later envelope has proven that claim.
+    pub(super) fn first_awaited(&self) -> u64 {
+        if self.proven > self.next { self.next } else { self.settled() }
+    }
+
     /// Live subscribers need no number before this one. Until they have got anything, the floor is only a guess.
     pub(super) fn decided_end(&self) -> u64 {
         if self.has_emitted { self.settled().max(self.floor) } else { self.abandoned }

@@ -76,7 +76,7 @@ impl Choice<'_> {
 
     fn route(&self, id: &SessionId) -> Option<Route> {
         let session = &self.index.sessions[id];
-        let next = session.positions.settled();
+        let next = session.positions.first_awaited();
         let holders: Vec<&Link> = self.holders(id).map(|(_, link)| link).collect();
 
         // On fast links, nothing is late for so long, and no route is sent.
@@ -112,7 +112,7 @@ impl Choice<'_> {
     /// The peers that offer the session's next message, or whose gossip is bringing the session.
     fn holders(&self, id: &SessionId) -> impl Iterator<Item = (&PeerId, &Link)> {
         let session = &self.index.sessions[id];
-        let next = session.positions.settled();
+        let next = session.positions.first_awaited();
         // An offer may be a superset. Members that took each other for holders would announce routes, and so wait for each other.
         let (refused, refusing) = &session.refusals;
         let has_refused = move |peer: &PeerId| *refused == next && refusing.contains(peer);

@@ -189,7 +189,7 @@ impl Run<'_> {
         if !self.index.takes_messages() || lacks_room_to_start() {
             return Err(Stop::Postponed);
         }
-        if let Some(session) = self.index.sessions.get_mut(&id).filter(|it| it.positions.settled() == number) {
+        if let Some(session) = self.index.sessions.get_mut(&id).filter(|it| it.positions.first_awaited() == number) {
             session.refusals = (number, progress.refused.clone());
         }
         let isolated_since = isolated_since.filter(|_| !download.has_author_left);

@@ -81,3 +81,22 @@ fn a_weak_member_takes_the_gossip_of_its_last_neighbor_again_and_sends_it_no_rou
     node.have(3, offer(session(2), 1, 0)).set_neighbor(1, false);
     assert_eq!(last_routes(&mut node, [6200, 6800]), Some((0, false)));
 }
+
+/// The peers offer only the later message. A route to that message would keep the wait for the earlier one open for as long as the
+/// author's path is congested.
+#[test]
+fn a_message_behind_an_abandoned_claim_is_delivered_although_the_path_to_its_author_is_congested() {
+    let (mut node, id) = (Node::keeper(), session(2));
+    node.meet(2, PLAIN).have(1, Have { settled: 1, ..claim(id, 1, 0) }).until(6000);
+    assert_eq!(node.trace_of(&["gap", "message"]), "5000 gap 0..1");
+
+    node.have(1, Have { held: span(1, 2), settled: 2, ..claim(id, 2, 0) }).gossip(id, 1);
+    for now in (6000..20_000).step_by(500) {
+        node.until(now).input(|replica| {
+            replica.note_path(&peer(2), Congestion::Congested);
+            replica.choose_sources(0);
+        });
+    }
+    // The gossip counts as a route for a moment, and `delivery.gap_wait` follows.
+    assert_eq!(node.trace_of(&["gap", "message"]), "13500 message 1");
+}
