@@ -69,6 +69,13 @@ pub(crate) struct Provider {
     pub(crate) share: Share,
 }
 
+impl Provider {
+    /// An offer may be a superset, so only a response shows that a holder lacks the payload.
+    fn may_hold(&self, refused: &[PeerId]) -> bool {
+        self.is_holder && !refused.contains(&self.peer)
+    }
+}
+
 /// How many requests a provider gets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Share {
@@ -230,7 +237,7 @@ impl Run<'_> {
             self.ask_other_keepers(&id);
         }
         let mut providers = self.providers(download);
-        let holds = |it: &Provider| it.is_holder && !progress.refused.contains(&it.peer);
+        let holds = |it: &Provider| it.may_hold(&progress.refused);
         let holder_idle = idle.min(session_idle);
         let holder_idle = if is_trickling { holder_idle } else { holder_idle.min(self.routes.room_time(now)) };
         let is_over = if providers.iter().any(|it| holds(it) && it.peer == id.author) {
@@ -257,7 +264,7 @@ impl Run<'_> {
         }
         let silent_for = download.silent_for.unwrap_or(progress.idle);
         // A download that has waited for its turn has asked nobody, so that silence is no peer's fault.
-        self.share_congested(download, is_first, silent_for.min(turn_age), &mut providers);
+        self.share_congested(download, is_first, silent_for.min(turn_age), &progress.refused, &mut providers);
         if progress.is_large && !has_progress {
             self.share_new(is_first, silent_for, &progress.refused, &mut providers);
         }
@@ -282,11 +289,18 @@ impl Run<'_> {
         }
     }
 
-    fn share_congested(&self, download: &Download, is_first: bool, silent_for: Duration, providers: &mut [Provider]) {
+    fn share_congested(
+        &self,
+        download: &Download,
+        is_first: bool,
+        silent_for: Duration,
+        refused: &[PeerId],
+        providers: &mut [Provider],
+    ) {
         let id = &download.id;
         let link = |provider: &Provider| self.links.get(&provider.peer);
         let is_clear_holder =
-            |it: &Provider| it.is_holder && link(it).is_some_and(|link| self.routes.is_fast(self.now, link));
+            |it: &Provider| it.may_hold(refused) && link(it).is_some_and(|link| self.routes.is_fast(self.now, link));
         let has_other_source = self.routes.yields(id) || providers.iter().any(is_clear_holder);
         // A push of this payload, or of an earlier one, needs the link first.
         let precedes = |(number, at)| number <= download.number && self.now < at + ms(timers::GOSSIP_GRACE);

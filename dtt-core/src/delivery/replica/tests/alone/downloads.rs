@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{fixtures::*, node::*};
 use crate::{
-    base::congestion::LinkState,
-    delivery::replica::{Arrival, Download, Progress, Stop, Verified},
+    base::congestion::{Congestion, LinkState},
+    delivery::replica::{Arrival, Download, Progress, Share, Stop, Verified},
     wire::v2::{Detached, replication::Have},
 };
 
@@ -48,6 +48,24 @@ fn holders_and_neighbors_that_may_be_downloading_are_asked_and_distant_ones_afte
     plan(&mut node, 1001);
     node.until(1200).hello(2, PLAIN).have(2, held).synced(2);
     assert_eq!([1000, 1001].map(|idle| plan(&mut node, idle)[1]), [None, Some(true)]);
+}
+
+/// An offer may be a superset, so a peer can go on offering a message that it has declined.
+#[test]
+fn a_congested_author_is_spared_only_while_a_holder_on_a_clear_path_has_not_refused_the_payload() {
+    for (refused, share) in [(vec![], Share::None), (vec![peer(1)], Share::One)] {
+        let mut node = Node::plain();
+        let download = begin(node.meet(2, PLAIN), 0);
+        node.have(1, offer(download.id, 1, 0)).until(5000).input(|replica| {
+            replica.set_own_link(LinkState { is_fast: true, ..LinkState::default() });
+            replica.note_path(&peer(1), Congestion::Clear);
+            replica.note_path(&peer(2), Congestion::Congested);
+        });
+
+        let progress = Progress { refused, ..Progress::default() };
+        let providers = node.input(|replica| replica.plan_download(&download, &progress)).unwrap();
+        assert_eq!(providers.iter().find(|it| it.peer == peer(2)).map(|it| it.share), Some(share));
+    }
 }
 
 #[test]
