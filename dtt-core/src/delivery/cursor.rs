@@ -4,7 +4,7 @@ use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use iroh_gossip::proto::DeliveryScope;
 
-use super::gate::{AuthorKeys, of_log};
+use super::{author_keys::AuthorKeys, gate::of_log};
 use crate::{
     base::{ids::SessionId, probe, ranges::Ranges, time::sleep},
     events::{Event, Events, Gap, Queue},

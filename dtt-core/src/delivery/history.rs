@@ -9,11 +9,7 @@ use std::{
 use iroh::EndpointId;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    gate::{AuthorKeys, of_log},
-    service::Delivery,
-    timers,
-};
+use super::{author_keys::AuthorKeys, gate::of_log, service::Delivery, timers};
 use crate::{
     base::{clock, ids::SessionId, ranges::Ranges, time::sleep},
     events::{Deferred, Event, Gap, HistoryLog, MIN_ROOM, Message, Subscribers},

@@ -5,6 +5,8 @@
 //! `server` are the two ends of its control requests, and whatever comes in passes `gate`.
 
 #[cfg(feature = "net")]
+mod author_keys;
+#[cfg(feature = "net")]
 mod batching;
 #[cfg(feature = "net")]
 mod calls;
@@ -46,6 +48,7 @@ mod voided;
 
 #[cfg(feature = "net")]
 pub(crate) use self::{
+    author_keys::AuthorKeys,
     client::confirms,
     control::WATCH_POLICY,
     cursor::{Reader, is_unlogged},

@@ -14,15 +14,12 @@ use super::{
 };
 use crate::{
     base::{clock::unix_us, task},
-    delivery::ResponseTimer,
+    delivery::{Gate, ResponseTimer},
     peers::{Control, StreamError},
     stats::Refusal,
-    wire::{
-        TopicId,
-        v2::{
-            replication::Frame,
-            values::{Record, Update, WatchValues},
-        },
+    wire::v2::{
+        replication::Frame,
+        values::{Record, Update, WatchValues},
     },
 };
 
@@ -86,7 +83,7 @@ impl Client {
         let gate = &self.values.delivery.gate;
         let mut records = decode(records).inspect_err(|_| gate.counters.message_refused(Refusal::Malformed))?;
         self.values.read(|machine| records.retain(|record| machine.lacks(record)));
-        verify(gate.topic, &records).await.inspect_err(|_| gate.counters.message_refused(Refusal::Signature))?;
+        verify(gate, &records).await.inspect_err(|_| gate.counters.message_refused(Refusal::Signature))?;
         self.values.update(|machine| {
             // Under the lock, so that a removal either refuses a record here or finds it in the table.
             records.retain(|record| self.values.accepts(record));
@@ -101,15 +98,22 @@ pub(super) fn decode(records: Vec<Bytes>) -> Result<Vec<Record>, StreamError> {
 }
 
 /// Checks signatures, on several cores if they are many. A correct member passes no forged record on, so one ends the stream.
-pub(super) async fn verify(topic: TopicId, records: &[Record]) -> Result<(), StreamError> {
-    let are_genuine = move |records: &[Record]| records.iter().all(|record| record.verify(&topic));
+pub(super) async fn verify(gate: &Arc<Gate>, records: &[Record]) -> Result<(), StreamError> {
     let tasks = task::parallelism().min(records.len() / PER_TASK);
     let is_genuine = if tasks < 2 {
-        are_genuine(records)
+        are_genuine(gate, records)
     } else {
         let parts = records.chunks(records.len().div_ceil(tasks)).map(<[Record]>::to_vec);
-        let verdicts = join_all(parts.map(|part| task::spawn(async move { are_genuine(&part) })).collect::<Vec<_>>());
+        let check = |part: Vec<Record>| {
+            let gate = gate.clone();
+            task::spawn(async move { are_genuine(&gate, &part) })
+        };
+        let verdicts = join_all(parts.map(check).collect::<Vec<_>>());
         verdicts.await.into_iter().all(|verdict| verdict.is_ok_and(|is_genuine| is_genuine))
     };
     is_genuine.then_some(()).ok_or(StreamError::Refused("a value has a wrong signature"))
+}
+
+fn are_genuine(gate: &Gate, records: &[Record]) -> bool {
+    records.iter().all(|record| record.verify_by(&gate.topic, gate.keys.get(&record.author())))
 }

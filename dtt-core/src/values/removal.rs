@@ -77,7 +77,7 @@ impl Values {
                 Err(error) => return Err(error),
             };
 
-            verify(self.delivery.gate.topic, &records).await?;
+            verify(&self.delivery.gate, &records).await?;
             if records.iter().any(|record| record.author() != author) {
                 return Err(StreamError::Refused("the removed key has not signed it"));
             }

@@ -109,8 +109,8 @@ impl Values {
         if delivery.log.is_none() && config.delivery().confirm_on_close() {
             machine.want_receipts();
         }
-        let state =
-            State { machine, watches: Watches::default(), wakeups: BTreeMap::new(), stepped_at: Instant::now() }.into();
+        let watches = Watches::new(delivery.gate.keys.clone());
+        let state = State { machine, watches, wakeups: BTreeMap::new(), stepped_at: Instant::now() }.into();
         let values = Self {
             state,
             changed: Notify::new(),
@@ -247,13 +247,14 @@ impl Values {
         self.note_reader();
         self.read(|machine| machine.get(&hash_key(key)).filter(|record| machine.shows(record)).cloned())
             .filter(Record::has_content)
-            .and_then(|it| Value::of(&it))
+            .and_then(|it| Value::of(&it, &self.delivery.gate.keys))
     }
 
     pub(crate) fn matching(&self, filter: &Filter) -> BTreeMap<String, Value> {
         self.note_reader();
         let records = self.read(|machine| present(machine, filter));
-        records.iter().filter_map(Value::of).map(|value| (value.key.clone(), value)).collect()
+        let values = records.iter().filter_map(|record| Value::of(record, &self.delivery.gate.keys));
+        values.map(|value| (value.key.clone(), value)).collect()
     }
 
     /// Fails if `values.keys` excludes all that a filter could match. The program would otherwise wait in vain.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use iroh::EndpointId;
 
 use super::timers;
-use crate::wire::v2::values::Record;
+use crate::{delivery::AuthorKeys, wire::v2::values::Record};
 
 /// The value of one key in a topic's table.
 #[derive(Debug, Clone, Eq)]
@@ -39,11 +39,11 @@ impl Value {
     pub const MAX_CONTENT: usize = crate::wire::v2::values::MAX_CONTENT;
 
     /// `None` if the author is no key, which a verified record rules out.
-    pub(super) fn of(record: &Record) -> Option<Self> {
+    pub(super) fn of(record: &Record, keys: &AuthorKeys) -> Option<Self> {
         Some(Self {
             key: record.key().to_owned(),
             content: record.content(),
-            author: EndpointId::from_bytes(&record.author()).ok()?,
+            author: keys.id(&record.author())?,
             // The author may claim a time that this system cannot represent.
             sent_at: UNIX_EPOCH.checked_add(Duration::from_millis(record.sent_ms())).unwrap_or(UNIX_EPOCH),
             replayed: false,

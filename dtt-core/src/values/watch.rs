@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     base::sync::Unpoisoned,
+    delivery::AuthorKeys,
     events::Keep,
     wire::v2::{
         filter::Filter,
@@ -78,6 +79,7 @@ impl Stream for ValueWatch {
 #[derive(Debug)]
 struct Queue {
     filter: Filter,
+    keys: Arc<AuthorKeys>,
     state: Mutex<State>,
 }
 
@@ -92,7 +94,7 @@ impl Queue {
     fn poll(&self, reader: Option<&Waker>) -> Poll<Option<Value>> {
         let mut state = self.state.lock().unpoisoned();
         while let Some((_, Change { record, is_voided, is_replayed })) = state.pending.pop() {
-            if let Some(value) = Value::of(&record) {
+            if let Some(value) = Value::of(&record, &self.keys) {
                 let content = value.content.filter(|_| !is_voided);
                 return Poll::Ready(Some(Value { content, replayed: is_replayed, ..value }));
             }
@@ -115,8 +117,9 @@ impl Queue {
 }
 
 /// The open watches of a topic.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Watches {
+    keys: Arc<AuthorKeys>,
     /// By the one key that a filter matches, or under `None` if it has wildcards. So a change costs nothing for the watches of other keys.
     queues: BTreeMap<Option<KeyHash>, Vec<Weak<Queue>>>,
     /// Closed watches are removed after so many further ones were added. That takes constant time for each watch.
@@ -125,12 +128,16 @@ pub(super) struct Watches {
 }
 
 impl Watches {
+    pub(super) fn new(keys: Arc<AuthorKeys>) -> Self {
+        Self { keys, queues: BTreeMap::new(), additions_until_sweep: 0, is_closed: false }
+    }
+
     pub(super) fn add(&mut self, filter: Filter, present: impl Iterator<Item = Change>, keep: Keep) -> ValueWatch {
         let mut state = State { is_closed: self.is_closed, ..State::default() };
         for change in present {
             state.pending.push(change.record.key_hash(), change);
         }
-        let queue = Arc::new(Queue { filter, state: state.into() });
+        let queue = Arc::new(Queue { filter, keys: self.keys.clone(), state: state.into() });
         if self.additions_until_sweep == 0 {
             self.sweep();
         }
@@ -181,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_change_visits_no_watch_of_another_key() {
-        let mut watches = Watches::default();
+        let mut watches = Watches::new(AuthorKeys::new().into());
         let filters = (0..10_000).map(|number| format!("key/{number}")).chain(["key/+".to_owned()]);
         let _open: Vec<ValueWatch> = filters.map(|filter| add(&mut watches, &filter)).collect();
         assert_eq!(["key/7", "other"].map(|key| watches.candidates(hash_key(key)).count()), [2, 1]);
@@ -189,7 +196,7 @@ mod tests {
 
     #[test]
     fn closed_and_dropped_watches_do_not_pile_up() {
-        let mut watches = Watches::default();
+        let mut watches = Watches::new(AuthorKeys::new().into());
         let mut held = vec![add(&mut watches, "open")];
         for number in 0..1000 {
             add(&mut watches, &format!("dropped/{number}"));

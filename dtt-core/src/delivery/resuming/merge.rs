@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     base::{ids::SessionId, ranges::Ranges},
-    delivery::gate::{AuthorKeys, of_log},
+    delivery::{author_keys::AuthorKeys, gate::of_log},
     events::{Event, Gap, Message, Queue, UNCLAIMED_BYTES},
     store::{Batch, Entry, Log, LogReader, Stored},
 };

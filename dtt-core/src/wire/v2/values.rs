@@ -99,10 +99,15 @@ impl Record {
         (content.len() <= limit).then_some(Self { bytes, key_hash, rank })
     }
 
+    #[cfg(any(test, feature = "fuzzing"))]
     pub fn verify(&self, topic: &TopicId) -> bool {
+        self.verify_by(topic, VerifyingKey::from_bytes(&self.author()).ok())
+    }
+
+    /// Checks the signature. `key` is the author's, if that is one.
+    pub(crate) fn verify_by(&self, topic: &TopicId, key: Option<VerifyingKey>) -> bool {
         let Some((signed, signature)) = self.bytes.split_last_chunk() else { return false };
-        VerifyingKey::from_bytes(&self.author())
-            .is_ok_and(|key| key.verify_strict(&statement(topic, signed), &Signature::from_bytes(signature)).is_ok())
+        key.is_some_and(|key| key.verify_strict(&statement(topic, signed), &Signature::from_bytes(signature)).is_ok())
     }
 
     pub fn bytes(&self) -> &Bytes {
