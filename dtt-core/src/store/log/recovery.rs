@@ -281,6 +281,8 @@ impl Recovery<'_> {
             // The other process has gone on from the file's time, so the suspension would make its entries too old.
             loaded.loaded_ms = self.log.running_ms();
             if let Some(point) = state.progress.resume_point.filter(|it| Some(*it) != loaded.progress.resume_point) {
+                // A first subscription during the suspension is not in the file, so the other process may have begun a later point.
+                loaded.progress.resume_point.take_if(|other| point.since < other.since);
                 point.merge_into(&mut loaded.progress.resume_point, was_on_disk);
                 loaded.unwritten.progress = true;
             }

@@ -482,6 +482,32 @@ fn what_an_extension_has_fetched_survives_a_kill_of_an_app_in_its_first_run() {
     });
 }
 
+/// A suspended app cannot save its first subscription, so the extension takes its own for the first one.
+#[test]
+fn a_first_subscription_during_a_suspension_precedes_the_later_one_of_an_extension() {
+    simulate_seeds(1..5, async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let machine = Machine::new(&mut world);
+        let member = machine.start().await.meet_with(&keeper, with_options(LOG)).await;
+        member.set_suspended(true).await;
+        let events = member.call(|topic| async move { topic.subscribe() }).await;
+        let app = Reader { member, events };
+        publish_earlier(&keeper, 0..3).await;
+
+        let extension = machine.start().await.meet_with(&keeper, with_options(LOG)).await;
+        assert!(sync(&extension).await);
+        extension.exit().await;
+        let extension = Reader::start(&machine, &keeper, with_options(LOG)).await;
+        assert!(sync(&extension.member).await);
+        extension.member.exit().await;
+
+        app.member.set_suspended(false).await;
+        sleep(seconds(10.0)).await;
+        app.kill().await;
+        Reader::start(&machine, &keeper, with_options(LOG)).await.takes(0..3, true).await;
+    });
+}
+
 #[test]
 fn what_an_extension_has_fetched_during_a_suspension_reaches_the_app() {
     simulate_seeds(1..13, async |mut world| {
