@@ -80,14 +80,27 @@ impl Replica {
     }
 
     /// The sessions with missing messages from after the join. No author waits for a node that is reading its history.
-    pub(super) fn awaited_sessions(&self) -> Vec<SessionId> {
+    fn awaited_sessions(&self) -> Vec<SessionId> {
+        self.pending_sessions(|id, next| !self.is_replayed(id, next))
+    }
+
+    /// The sessions whose sources are chosen. Beside the awaited ones, those are the ones whose author is a neighbor. Their messages may
+    /// be history for this node, and yet new for members that have joined earlier. Those members need this node's route.
+    pub(super) fn routed_sessions(&self) -> Vec<SessionId> {
+        self.pending_sessions(|id, next| {
+            !self.is_replayed(id, next) || self.links.get(&id.author).is_some_and(Link::is_neighbor)
+        })
+    }
+
+    /// The sessions with missing messages that meet a condition on their next number.
+    fn pending_sessions(&self, counts: impl Fn(&SessionId, u64) -> bool) -> Vec<SessionId> {
         if self.is_paused || !self.takes_messages() || self.isolated_since.is_some() {
             return Vec::new();
         }
 
         let is_awaited = |id: &&SessionId| {
             let session = &self.index.sessions[*id];
-            session.is_pending() && !self.is_replayed(id, session.positions.next())
+            session.is_pending() && counts(id, session.positions.next())
         };
         self.index.active.iter().take(MAX_SCANNED).filter(is_awaited).copied().collect()
     }

@@ -66,7 +66,7 @@ impl Replica {
             let has_download = !is_idle && self.links.any_active(|link| link.fetch.want.is_some());
             let is_limited = |link: &Link| link.fetch.path.has_paused_gossip || link.fetch.path.is_congested(self.now);
             let has_choices = !self.routes.announced.is_empty() || self.links.any_active(is_limited);
-            let goes_on = has_download || has_choices || !self.awaited_sessions().is_empty();
+            let goes_on = has_download || has_choices || !self.routed_sessions().is_empty();
             self.routes.interval = goes_on.then_some((self.now + ms(timers::DOWNLOAD_REPORT_INTERVAL), total));
         }
         if let Some((due_at, _)) = self.routes.interval {
@@ -77,7 +77,7 @@ impl Replica {
     /// Asks for a burst if another peer seems to be a better source than a congested one.
     fn test_own_link(&mut self) {
         let now = self.now;
-        let authors = Vec::from_iter(self.awaited_sessions().iter().map(|id| id.author));
+        let authors = Vec::from_iter(self.routed_sessions().iter().map(|id| id.author));
         let has_congested_author =
             authors.iter().filter_map(|author| self.links.get(author)).any(|link| link.fetch.path.is_congested(now));
         let is_congested_source = |link: &Link| link.fetch.path.is_congested(now) && !link.fetch.claims.is_empty();
@@ -111,7 +111,7 @@ impl Replica {
         self.test_own_link();
 
         // A node that waits for its disk fetches nothing, so nobody must wait for that node.
-        let pending = if self.index.waits_for_disk() { Vec::new() } else { self.awaited_sessions() };
+        let pending = if self.index.waits_for_disk() { Vec::new() } else { self.routed_sessions() };
         let own = Fetcher { lacks_log: !self.is_keeper(), id: self.index.own.author };
         let choice = Choice { now, own, index: &self.index, links: &self.links, before: &self.routes };
         let routes = choice.routes(&pending);

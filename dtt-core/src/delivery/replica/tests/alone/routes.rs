@@ -100,3 +100,21 @@ fn a_message_behind_an_abandoned_claim_is_delivered_although_the_path_to_its_aut
     // The gossip counts as a route for a moment, and `delivery.gap_wait` follows.
     assert_eq!(node.trace_of(&["gap", "message"]), "13500 message 1");
 }
+
+/// A member that has joined earlier waits for the same message as a live one, and must not give that message up meanwhile.
+#[test]
+fn a_message_from_before_the_join_has_a_route_if_its_author_is_a_neighbor() {
+    for (holder, has_route) in [(2, true), (3, false)] {
+        let (mut node, id) = (Node::keeper(), session_at(2, -60_000));
+        node.meet(holder, PLAIN).until(5000);
+        let watcher = node.serve(1, &Watch { wants_routes: true, ..watch() }).0;
+
+        node.have(holder, offer(id, 1, 60_000));
+        for now in [5500, 6100] {
+            node.until(now).input(|replica| replica.choose_sources(0));
+        }
+
+        let is_route = |update: &Update| matches!(update, Update::Routes(routes, _) if !routes.is_empty());
+        assert_eq!(node.frames(watcher).iter().any(is_route), has_route);
+    }
+}
