@@ -388,10 +388,10 @@ impl Topic {
         Ok(Call::begin(read, values::table)?)
     }
 
-    /// Fetches the value that other members have for one key. Returns whether that has succeeded in time.
-    fn fetch_value(&self, key: String, timeout: f64) -> PyResult<Call> {
+    /// Before a write, fetches the value that other members have for its key. Returns whether that has succeeded in time.
+    fn prepare_write(&self, key: String, content: Option<Vec<u8>>, timeout: f64) -> PyResult<Call> {
         let (topic, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
-        let fetch = async move { topic.fetch_value(&key, limit).await };
+        let fetch = async move { topic.prepare_write(&key, content.as_deref(), limit).await };
         Ok(Call::begin(fetch, |py, is_fetched| is_fetched.into_py_any(py))?)
     }
 

@@ -6,6 +6,8 @@ import base64
 import json
 import signal
 import subprocess
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -19,6 +21,7 @@ import dtt
 from dtt import _dtt, blocking, cli
 from dtt.cli._scripts import _values
 from dtt.cli._shared import _key_file, _options, _session
+from dtt.cli._shared._control.scope import Canceled, Scope
 from dtt.cli._shared._job import Host
 
 STEERING = "a\x1b[2J\tb\nc/temp"
@@ -91,30 +94,87 @@ def test_a_write_with_only_a_log_beats_such_a_value_too(shell: Shell, tmp_path: 
     assert {key: value.content for key, value in member.values(wait=False).items()} == {"valve": b"closed"}
 
 
+@pytest.mark.parametrize("write", [("set", "-m", "open"), ("delete",)], ids=["set", "delete"])
+def test_a_write_does_not_replace_the_answer_of_a_device(shell: Shell, tmp_path: Path, write: tuple[str, ...]) -> None:
+    device = shell.member(log=tmp_path / "device")
+    orders: list[str] = []
+
+    def answer(watch: Iterable[dtt.Value]) -> None:
+        for value in watch:
+            if value.content != b"done":
+                orders.append(value.key)
+                device.set(value.key, b"done")
+
+    keys = [f"valve/{number}" for number in range(4)]
+    with ThreadPoolExecutor(1) as pool, device.watch() as watch:
+        answering = pool.submit(answer, watch)
+        for key in keys:
+            device.set(key, b"done")
+            assert shell.run(write[0], key, *write[1:], "--log", tmp_path / "outbox", *PATIENT) == (0, b"", "")
+            eventually(lambda key=key: key in orders, "the device has the order")
+    answering.result()
+    assert orders == keys
+
+
+def run_here(shell: Shell, monkeypatch: pytest.MonkeyPatch, *words: str) -> int:
+    monkeypatch.setattr(_session, "exit_on_signals", lambda: None)
+    line = [*words, "--ticket-file", str(shell.ticket_file), *PATIENT, *here(shell.testnet)]
+    return _values.run(cli.parser().parse_args(line))
+
+
 @one_way("the command runs in the process of the tests")
+@pytest.mark.parametrize("has_log", [False, True])
 def test_a_write_succeeds_although_its_only_reader_closes_after_confirming(
-    shell: Shell, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_log: bool
 ) -> None:
     reader = shell.member()
     reader.get("key")
-    lookups: list[_dtt.Call[bool]] = []
-    begin_lookup, is_confirmed = _values.WriteValue._begin_lookup, _values._is_confirmed
-
-    def note_lookup(job: _values.WriteValue, host: Host) -> _dtt.Call[bool]:
-        lookups.append(begin_lookup(job, host))
-        return lookups[-1]
+    is_confirmed = _values._is_confirmed
 
     def confirm_and_close(writing: _dtt.Call[None]) -> bool:
         result = is_confirmed(writing)
-        eventually(lambda: all(lookup.done() for lookup in lookups), "the reader answers what it was asked")
         reader.close()
         return result
 
-    monkeypatch.setattr(_values.WriteValue, "_begin_lookup", note_lookup)
     monkeypatch.setattr(_values, "_is_confirmed", confirm_and_close)
-    monkeypatch.setattr(_session, "exit_on_signals", lambda: None)
-    line = ["set", "key", "-m", "once", "--ticket-file", str(shell.ticket_file), *PATIENT, *here(shell.testnet)]
-    assert _values.run(cli.parser().parse_args(line)) == 0
+    log = ["--log", str(tmp_path / "outbox")] if has_log else []
+    assert run_here(shell, monkeypatch, "set", "key", "-m", "once", *log) == 0
+
+
+@one_way("the command runs in the process of the tests")
+def test_a_signal_during_the_wait_for_members_leaves_the_write_in_the_log(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def terminate(*_arguments: object) -> None:
+        raise SystemExit(cli.TERMINATED)
+
+    monkeypatch.setattr(_values.WriteValue, "_begin_lookup", terminate)
+    log = ("--log", str(tmp_path / "outbox"))
+    with pytest.raises(SystemExit):
+        run_here(shell, monkeypatch, "set", "key", "-m", "kept", *log)
+    assert shell.run("get", *log, "--wait", "0") == (0, b"key\tkept\n", "")
+
+
+@one_way("the job runs in the process of the tests")
+def test_a_job_that_its_holder_cancels_leaves_the_write_in_the_log(shell: Shell, tmp_path: Path) -> None:
+    with blocking.Node(shell.testnet.node_config()) as node, node.join(shell.ticket, log=tmp_path / "log") as topic:
+        scope = Scope()
+        host = Host(node, scope.topic(topic), tmp_path / "log", holders_topic=topic)
+        scope.cancel()
+        with pytest.raises(Canceled):
+            _values.WriteValue(PATIENCE, True, 0, "key", b"kept")._write_after_lookup(host, 0)
+        assert topic.local_values()["key"].content == b"kept"
+
+
+@needs_faketime
+def test_a_write_outside_of_the_filters_beats_one_from_a_clock_that_was_ahead(shell: Shell, tmp_path: Path) -> None:
+    keeper = shell.member(log=tmp_path / "keeper")
+    ahead = [*with_clock(FAKETIME="+2m"), *DTT, "set", str(shell.ticket), "status/7", "-m", "ahead", *PATIENT]
+    subprocess.run([*ahead, *here(shell.testnet)], check=True)
+    (tmp_path / "options").write_text("values.keys=settings/7\n")
+    device = ("--config", tmp_path / "options", "--log", tmp_path / "outbox", *PATIENT)
+    assert shell.run("set", "status/7", "-m", "now", *device) == (0, b"", "")
+    assert keeper.values(wait=False)["status/7"].content == b"now"
 
 
 def test_a_device_writes_a_key_outside_of_its_filters(shell: Shell, tmp_path: Path) -> None:

@@ -390,12 +390,7 @@ impl Values {
     pub(crate) fn write(&self, key: &str, content: Option<&[u8]>) -> Result<Write> {
         self.follow_log();
         self.update(|machine| {
-            let now = unix_us();
-            let version = machine.next_version(&hash_key(key), now);
-            let record = Record::sign(&self.delivery.gate.topic, &self.key, version, now / 1000, key, content);
-            machine.check_room(&record).map_err(|TableFull { bytes, limit }| {
-                Error::TableFull(format!("the table would have {bytes} bytes, the limit is {limit} bytes"))
-            })?;
+            let record = self.next_record(machine, key, content)?;
             if let Some(log) = &self.delivery.log {
                 log.values().publish(ValueRow { record: record.clone(), state: RowState::Unconfirmed })?;
             }
@@ -403,6 +398,23 @@ impl Values {
             machine.write(record);
             Ok(write)
         })
+    }
+
+    /// Fails as [`Values::write`] would if the table has no room, but writes nothing.
+    pub(crate) fn check_room(&self, key: &str, content: Option<&[u8]>) -> Result<()> {
+        self.follow_log();
+        self.read(|machine| self.next_record(machine, key, content).map(drop))
+    }
+
+    /// The record of a write, if the table has room for it.
+    fn next_record(&self, machine: &Machine, key: &str, content: Option<&[u8]>) -> Result<Record> {
+        let now = unix_us();
+        let version = machine.next_version(&hash_key(key), now);
+        let record = Record::sign(&self.delivery.gate.topic, &self.key, version, now / 1000, key, content);
+        machine.check_room(&record).map_err(|TableFull { bytes, limit }| {
+            Error::TableFull(format!("the table would have {bytes} bytes, the limit is {limit} bytes"))
+        })?;
+        Ok(record)
     }
 
     pub(crate) async fn confirm(&self, write: Write, stores: usize) {

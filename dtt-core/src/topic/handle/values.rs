@@ -94,13 +94,17 @@ impl Topic {
         self.begin_write(key, content.map(Bytes::from), SetOptions { stores, timeout: limit })
     }
 
-    /// Not for programs: fetches the value that the responding members have for one key, also on a leaf that follows no values. Returns
-    /// whether that has succeeded within `limit`.
+    /// Not for programs: before a write, fetches the value that the responding members have for its key, also on a leaf that follows no
+    /// values. Returns whether that has succeeded within `limit`. A write that would be refused fails here, without that wait.
     #[doc(hidden)]
-    pub async fn fetch_value(&self, key: &str, limit: Duration) -> Result<bool> {
-        check_key(key)?;
+    pub async fn prepare_write(&self, key: &str, content: Option<&[u8]>, limit: Duration) -> Result<bool> {
+        check_write(key, content)?;
         let values = self.open_values()?;
-        let fetch = async { Ok(self.dialing_while(values.fetch(key)).await) };
+        values.check_room(key, content)?;
+        let fetch = async {
+            self.until_writable(limit).await?;
+            Ok(self.dialing_while(values.fetch(key)).await)
+        };
         timeout(limit, Box::pin(self.while_open(fetch))).await.unwrap_or(Ok(false))
     }
 
@@ -211,10 +215,7 @@ impl Topic {
         let SetOptions { stores, timeout: limit } = options;
         let began = Instant::now();
 
-        check_key(key)?;
-        if let Some(size) = content.as_ref().map(Bytes::len).filter(|size| *size > Value::MAX_CONTENT) {
-            return Err(Error::ValueTooLarge { size, limit: Value::MAX_CONTENT });
-        }
+        check_write(key, content.as_deref())?;
         if let Some(stores) = stores.filter(|stores| *stores > MAX_KEEPERS) {
             return Err(Error::argument("stores", format!("{stores}, at most {MAX_KEEPERS} are allowed")));
         }
@@ -280,5 +281,13 @@ impl Topic {
         self.own_access().map_or(Ok(()), Access::ensure_not_removed)?;
         self.inner.parts.membership.ensure_open()?;
         Ok(&features.values)
+    }
+}
+
+fn check_write(key: &str, content: Option<&[u8]>) -> Result<()> {
+    check_key(key)?;
+    match content.map(<[u8]>::len) {
+        Some(size) if size > Value::MAX_CONTENT => Err(Error::ValueTooLarge { size, limit: Value::MAX_CONTENT }),
+        _ => Ok(()),
     }
 }

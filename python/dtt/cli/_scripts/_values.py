@@ -5,10 +5,12 @@ from __future__ import annotations
 import argparse
 import contextlib
 import hashlib
+import time
 from dataclasses import dataclass
 
 import dtt
 from dtt import _dtt, _wait, blocking
+from dtt._topic import BaseTopic
 from dtt.cli._shared import _content, _files, _options, _session, _streams
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import MISSING, NOBODY, Failed
@@ -87,46 +89,45 @@ class WriteValue(_Write):
         elif not self.has_log:
             host.wait_for_neighbor(self.wait)
 
-        writing = self._begin_write(host, other_stores)
-        if other_stores is None:
-            is_confirmed = _is_confirmed(writing)
+        # Without a log, the engine looks the key up by itself, and a keeper has caught up above.
+        if other_stores is None or host.log is None:
+            is_confirmed = _is_confirmed(self._begin_write(host.topic, other_stores, self.wait))
         else:
-            # The only reader may close as soon as it has the write, so the lookup cannot wait for the confirmation.
-            lookup = self._begin_lookup(host)
-            try:
-                is_confirmed = self._make_effective(host, other_stores, _is_confirmed(writing), lookup)
-            finally:
-                lookup.cancel()
+            is_confirmed = self._write_after_lookup(host, other_stores)
         if not is_confirmed:
             self._settle_for_log(host, console)
         if host.is_keeper:
             host.topic.flush()
 
-    def _make_effective(self, host: Host, stores: int, is_confirmed: bool, lookup: _dtt.Call[bool]) -> bool:
-        """A write loses to an unseen value from a clock that was ahead, and members confirm it all the same. So this
-        writes again once the node has seen that value. Returns whether the last write is confirmed."""
-        may_succeed = is_confirmed or (self.has_log and not self.stores)
-        if not may_succeed or not (is_confirmed or host.topic.is_joined):
-            return is_confirmed
+    def _write_after_lookup(self, host: Host, stores: int) -> bool:
+        """A write loses to an unseen value from a clock that was ahead, and members confirm it all the same. After the
+        write, such a value could not be told from a member's answer to that write. Returns whether it is confirmed."""
+        deadline = time.monotonic() + self.wait
+        try:
+            is_fetched = _wait.block(self._begin_lookup(host))
+        except dtt.TimeoutError:
+            # A managed topic's list has not come. The write says so.
+            is_fetched = False
+        except BaseException:
+            # A script may end an offline command early, and still relies on the log.
+            if self.has_log:
+                _wait.block(self._begin_write(host.holders_topic or host.topic, None, self.wait))
+            raise
 
-        # The first member may have come so late that the lookup had no time left.
-        is_fetched = _wait.block(lookup) or _wait.block(self._begin_lookup(host))
+        wait = self.wait if is_fetched else max(0.0, deadline - time.monotonic())
+        is_confirmed = _is_confirmed(self._begin_write(host.topic, stores, wait))
         if is_confirmed and not is_fetched:
             why = f"the key's present value cannot be looked up within {self.wait:g} s (--wait), or the table is full"
             raise Failed(NOBODY, f"written, but an earlier value may stay: {why}")
+        return is_confirmed
 
-        winner = host.topic.get(self.key)
-        if (None if winner is None else winner.content) == self.content:
-            return is_confirmed
-        return _is_confirmed(self._begin_write(host, stores))
-
-    def _begin_write(self, host: Host, stores: int | None) -> _dtt.Call[None]:
+    def _begin_write(self, topic: BaseTopic, stores: int | None, wait: float) -> _dtt.Call[None]:
         if self.content is None:
-            return host.track(host.topic._native.delete_value(self.key, stores, self.wait))
-        return host.track(host.topic._native.set_value(self.key, self.content, stores, self.wait))
+            return topic._native.delete_value(self.key, stores, wait)
+        return topic._native.set_value(self.key, self.content, stores, wait)
 
     def _begin_lookup(self, host: Host) -> _dtt.Call[bool]:
-        return host.track(host.topic._native.fetch_value(self.key, self.wait))
+        return host.topic._native.prepare_write(self.key, self.content, self.wait)
 
 
 def _is_confirmed(writing: _dtt.Call[None]) -> bool:

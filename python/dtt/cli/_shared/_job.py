@@ -14,6 +14,7 @@ import dtt
 from dtt import _dtt, _wait, blocking
 from dtt._joining import Arguments
 from dtt._node import BaseNode
+from dtt._topic import BaseTopic
 from dtt.cli._shared._console import Console
 from dtt.cli._shared._exit import NOBODY, Failed
 from dtt.cli._shared._health import Echo
@@ -45,6 +46,8 @@ class Host:
     command goes on with another node."""
     track: Callable[[_dtt.Call[Any]], _dtt.Call[Any]] = _untracked
     """Lets the holder cancel a call that is not one of ``topic``."""
+    holders_topic: BaseTopic | None = None
+    """The holder's own handle of the topic. Unlike ``topic``, it still takes calls after the job is canceled."""
     is_keeper: bool = False
     """Whether the node is that of ``dtt keep`` or ``dtt mqtt``. Its log then counts as one store."""
 

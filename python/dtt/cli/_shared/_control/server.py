@@ -256,6 +256,7 @@ class Holder:
             echo=served.echo,
             is_ending=lambda: self._stage is not Stage.SERVING,
             track=session.scope.track,
+            holders_topic=served.topic,
             is_keeper=served.is_kept,
         )
         if host.topic.closed:
