@@ -111,7 +111,7 @@ def test_a_write_does_not_replace_the_answer_of_a_device(shell: Shell, tmp_path:
         for key in keys:
             device.set(key, b"done")
             assert shell.run(write[0], key, *write[1:], "--log", tmp_path / "outbox", *PATIENT) == (0, b"", "")
-            eventually(lambda key=key: key in orders, "the device has the order")
+        eventually(lambda: keys[-1] in orders, "the device has the last order")
     answering.result()
     assert orders == keys
 
