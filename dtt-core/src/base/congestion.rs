@@ -27,6 +27,8 @@ pub(crate) struct LinkState {
     pub(crate) is_fast: bool,
     /// Packets wait in a queue now, which may be on this link.
     pub(crate) is_full: bool,
+    /// It is weak, or full by more evidence than one slow handshake, which distance causes too.
+    pub(crate) is_congested: bool,
 }
 
 /// The round trips of the path on which a connection sends.

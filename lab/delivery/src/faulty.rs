@@ -174,6 +174,7 @@ impl Faulty {
                     haves.into_iter().take(4).map(false_have).collect(),
                     Default::default(),
                     Default::default(),
+                    Default::default(),
                 )]
             }
             Update::Hello(mut hello) if self.tells(UPDATE, 0.5) => {

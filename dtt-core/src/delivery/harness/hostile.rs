@@ -71,6 +71,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             (0..=input.below(3)).map(|_| have(swarm, input)).collect(),
             Default::default(),
             Default::default(),
+            Default::default(),
         ),
     }
 }

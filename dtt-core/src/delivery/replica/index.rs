@@ -13,6 +13,7 @@ mod haves;
 mod relaying;
 mod releasing;
 mod reunion;
+mod weak_authors;
 
 use std::{
     collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque},
@@ -122,6 +123,8 @@ pub(super) struct Index {
     pub(super) history_unneeded_at: Millis,
     /// Whether the log takes nothing now: see `index/full_disk.rs`.
     pub(super) skips_log: bool,
+    /// Whether this node's link has been congested in this run: see `index/weak_authors.rs`.
+    has_been_congested: bool,
     pub(super) missed: u64,
     pub(super) contradictions: u64,
     /// The sessions that hold up their authors' later sessions, and the active sessions that are held up.
@@ -183,6 +186,7 @@ impl Index {
             reunion: Reunion::default(),
             history_unneeded_at: Millis::MIN,
             skips_log: false,
+            has_been_congested: false,
             missed: 0,
             contradictions: 0,
             pending: ByAuthor::default(),

@@ -110,7 +110,11 @@ impl Member {
     fn claim(&mut self, have: Have) {
         let watch = self.watch;
         self.apply(|replica| {
-            replica.update(watch, false, Update::Haves(vec![have], Default::default(), Default::default()))
+            replica.update(
+                watch,
+                false,
+                Update::Haves(vec![have], Default::default(), Default::default(), Default::default()),
+            )
         });
     }
 

@@ -81,10 +81,12 @@ impl Judge {
     }
 
     pub(super) fn state(&self, now: Instant) -> LinkState {
+        let is_only_handshake = self.slow_handshake.map(|(_, at)| at) == self.queued_at();
         LinkState {
             is_weak: self.is_weak(),
             is_fast: self.fast_at.is_some_and(|at| now < at + timers::FAST_LINK_MEMORY),
             is_full: self.is_full(now),
+            is_congested: self.is_weak() || (self.is_full(now) && !is_only_handshake),
         }
     }
 

@@ -2,7 +2,7 @@
 
 #![allow(unreachable_pub, missing_docs)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -124,7 +124,13 @@ pub enum Update {
     Hello(Hello),
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
-    Haves(Vec<Have>, Reply, #[serde(deserialize_with = "trailing::or_default")] Audience),
+    /// The last field names those authors of the Haves whose links have been congested.
+    Haves(
+        Vec<Have>,
+        Reply,
+        #[serde(deserialize_with = "trailing::or_default")] Audience,
+        #[serde(deserialize_with = "trailing::or_default")] BTreeSet<PeerId>,
+    ),
     /// New entries of the directory, and the keepers and versions of the entries that have become suspected, and departed.
     Keepers(Vec<Advertisement>, Vec<(PeerId, u64)>, Vec<(PeerId, u64)>),
     /// A round is complete, and what follows are changes. A responder always states its search.
@@ -408,7 +414,7 @@ impl Frame for Update {
         match self {
             Self::Hello(hello) => hello.forgotten.is_none_or(|(.., age)| age <= MAX_AGE),
             Self::Digests(digests) => digests.iter().all(|it| it.first <= it.last),
-            Self::Haves(haves, _, audience) => haves.iter().all(Have::is_valid) && audience.is_valid(),
+            Self::Haves(haves, _, audience, _) => haves.iter().all(Have::is_valid) && audience.is_valid(),
             Self::Keepers(keepers, suspected, departed) => {
                 keepers.len().max(suspected.len()).max(departed.len()) <= MAX_KEEPERS
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)

@@ -186,7 +186,10 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
     let reaches_author =
         trace.living(time.clone()).filter(is_author).any(|it| model.asks(process, it, id, time.clone()));
     let have_logs = model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some();
-    if have_logs && !reaches_author && !model.is_unordered(process) {
+    // results.md: "The author does not answer, and its link has been congested in its present run."
+    let mut runs = (0..trace.processes.len()).filter(is_author).map(|it| &trace.processes[it]);
+    let was_congested = runs.any(|it| it.started < came && trace.was_congested(it.started..came));
+    if (have_logs || was_congested) && !reaches_author && !model.is_unordered(process) {
         return AUTHOR_WAIT + contact_before_wait(model, process, id, came);
     }
     let is_unobtainable = |(earlier, _): &(&MessageId, _)| {

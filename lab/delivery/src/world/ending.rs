@@ -140,13 +140,16 @@ impl World<'_> {
         }
     }
 
-    /// Whether an author with a log has left for good, or come back under another key. The others wait for it in vain.
+    /// Whether an author has left for good, or come back under another key. If it has a log or a weak link, the others wait for it in vain.
     pub(super) fn has_lost_an_author(&self) -> bool {
         let processes = &lock(&self.trace).processes;
         let has_restarted = |who: usize| processes.iter().filter(|process| process.member == who).count() > 1;
+        // A member whose paths all lead across a slow link takes its own link for congested.
+        let has_slow_link = self.scenario.weak_link.is_some() || self.scenario.slow_link.is_some();
         let mut members = self.scenario.members.iter().enumerate();
         members.any(|(who, member)| {
-            member.log.is_some() && (self.machines[who].has_departed || !member.keeps_key && has_restarted(who))
+            let is_awaited = member.log.is_some() || has_slow_link;
+            is_awaited && (self.machines[who].has_departed || !member.keeps_key && has_restarted(who))
         })
     }
 

@@ -35,7 +35,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(150);
 const DISCOVERY: Duration = Duration::from_secs(10);
 /// How long a connected swarm without faults has to converge.
 pub(crate) const CONVERGENCE: Duration = Duration::from_secs(30);
-/// How long a member with a log waits for the log of an author that is out of reach.
+/// How long a member waits for an author that is out of reach, if both have a log or the author has a weak link.
 pub(crate) const AUTHOR_WAIT: Duration = Duration::from_secs(120);
 
 struct Machine {

@@ -299,7 +299,7 @@ impl Tamper for Inflater {
             return vec![frame];
         };
         haves.iter_mut().for_each(|have| have.id.session = u64::MAX);
-        vec![Update::Haves(haves, Default::default(), Default::default()).to_bytes()]
+        vec![Update::Haves(haves, Default::default(), Default::default(), Default::default()).to_bytes()]
     }
 }
 

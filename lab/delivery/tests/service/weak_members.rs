@@ -243,6 +243,39 @@ fn nobody_misses_the_backlog_of_a_weak_author_that_connects_anew() {
 }
 
 #[test]
+fn nobody_misses_a_photo_whose_weak_author_has_an_outage_of_a_minute() {
+    simulate_seeds(1..3, async |mut world| {
+        let team = Team::settled(&mut world).await;
+        let subscriptions: Vec<Events> = team.others.iter().map(|member| member.topic.subscribe()).collect();
+        team.phone.publish(numbered(1..2, PHOTO_BYTES)).await;
+        sleep(seconds(3.0)).await;
+        team.machine.set_cut_off(true);
+        sleep(seconds(60.0)).await;
+        team.machine.set_cut_off(false);
+
+        let returned_at = Instant::now();
+        for mut events in subscriptions {
+            receives_photo(&mut events, &team.phone).await;
+        }
+        println!("{:.1?} after the outage", returned_at.elapsed());
+    });
+}
+
+#[test]
+fn a_photo_is_missed_two_minutes_after_its_weak_author_has_died() {
+    simulate(async |mut world| {
+        let team = Team::settled(&mut world).await;
+        let mut events = team.others[5].topic.subscribe();
+        team.phone.publish(numbered(1..2, PHOTO_BYTES)).await;
+        sleep(seconds(3.0)).await;
+        team.phone.kill();
+
+        let report = async { assert_missed(next_delivery(&mut events).await, team.phone.id(), 1..2) };
+        assert_within(millis(report).await, 115_000..150_000);
+    });
+}
+
+#[test]
 fn requests_pass_in_both_directions_during_a_photo() {
     simulate(async |mut world| {
         for nat in [None, Some(Nat::KeepsPorts), Some(Nat::Symmetric)] {

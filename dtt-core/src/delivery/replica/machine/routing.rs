@@ -98,6 +98,9 @@ impl Replica {
             self.routes.has_news = true;
             self.run_by(self.now);
         }
+        if own_link.is_congested {
+            self.index.note_own_congestion();
+        }
         if own_link.is_full {
             self.routes.full_at = Some(self.now);
         }

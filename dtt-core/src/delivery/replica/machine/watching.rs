@@ -118,7 +118,7 @@ impl Replica {
         match update {
             Update::Hello(hello) => self.hello(task, hello),
             Update::Digests(_) => {}
-            Update::Haves(haves, reply, audience) => {
+            Update::Haves(haves, reply, audience, weak_authors) => {
                 self.evict();
                 if let Some(watch) = self.watched(task).and_then(Link::watch_mut) {
                     watch.only_relays = audience != Audience::Reader;
@@ -127,6 +127,9 @@ impl Replica {
                     let read = audience.read(&have, is_keeper);
                     have.confirmed = have.confirmed.within(&read);
                     self.take_have(task, is_keeper, &have, &read);
+                    if weak_authors.contains(&have.id.author) {
+                        self.index.note_weak_author(have.id);
+                    }
                     let is_authors_own_copy = task.peer == have.id.author && audience == Audience::Reader;
                     if !is_authors_own_copy {
                         self.index.note_read_elsewhere(&have, read);

@@ -15,7 +15,7 @@ use crate::{
 
 /// Authors that are dialed at once.
 const MAX_AUTHORS: usize = 16;
-/// A log waits this many times `delivery.gap_wait` for the log of an author.
+/// A node waits this many times `delivery.gap_wait` for an author that does not answer, but may yet send its messages.
 const AUTHOR_WAIT_FACTOR: Millis = 24;
 
 /// What becomes of a gap that no link offers.
@@ -94,8 +94,9 @@ impl Run<'_> {
         } else if may_be_short && gap.first < short_wait_end {
             (gap.end.min(short_wait_end), Reason::NotOffered, began + short_wait)
         } else {
-            let author_wait = self.author_wait_end(&id, gap, stuck_since);
             let expected_at = self.expected_at(id, gap.first).min(stuck_since + ms(timers::MAX_TRANSFER_WAIT));
+            let alive_at = self.sign_of_log(&id, gap, stuck_since).max(self.sign_of_weak_author(&id, expected_at));
+            let author_wait = alive_at.map_or(Millis::MIN, |at| at + AUTHOR_WAIT_FACTOR * gap_wait);
             began = began.max(expected_at);
             (gap.end, Reason::NotOffered, author_wait.max(began + gap_wait))
         };
@@ -194,28 +195,35 @@ impl Run<'_> {
         }
     }
 
-    /// Until when a log waits for an author that has a log and is out of reach. Messages that it gave up earlier would still come, but out
-    /// of order.
-    fn author_wait_end(&self, id: &SessionId, gap: OpenGap, stuck_since: Millis) -> Millis {
+    /// If this node's log waits for an author that has a log and is out of reach, returns when that wait has begun. Messages that the log
+    /// gave up earlier would still come, but out of order.
+    fn sign_of_log(&self, id: &SessionId, gap: OpenGap, stuck_since: Millis) -> Option<Millis> {
         let has_gone_on =
             |link: &Link| link.is_keeper() && link.fetch.offers.get(id).is_some_and(|it| it.settled >= gap.end);
         if !self.index.fills_log() || !self.index.config.in_order() || self.links.active().any(has_gone_on) {
-            return Millis::MIN;
+            return None;
         }
 
         // The link to a killed author outlasts several requests. Its end may never come, so this wait counts from the gap.
         let missing = Ranges::of(gap.first, gap.end);
         let is_silent = self.links.any_active(|link| link.fetch.timeouts > 0 && link.is_uploading(id, &missing));
         let alive_at = match self.links.is_reconciled(&id.author) {
-            _ if is_silent => Some(stuck_since),
-            true => None,
-            false => self.last_sign_of_author(id),
+            _ if is_silent => stuck_since,
+            true => return None,
+            false => self.last_sign_of_author(id)?,
         };
-        let Some(alive_at) = alive_at else { return Millis::MIN };
 
         let has_log = self.index.sessions[id].author_has_log.unwrap_or(!self.is_mixed);
         let may_return = has_log && (alive_at > self.index.window.joined || !self.is_mixed);
-        if may_return { alive_at + AUTHOR_WAIT_FACTOR * ms(self.index.config.gap_wait()) } else { Millis::MIN }
+        may_return.then_some(alive_at)
+    }
+
+    /// The same for an author with a weak link that has not answered. That author may only be letting this node's dial wait.
+    fn sign_of_weak_author(&self, id: &SessionId, expected_at: Millis) -> Option<Millis> {
+        if self.links.is_reconciled(&id.author) || !self.index.has_weak_author(id) {
+            return None;
+        }
+        self.last_sign_of_author(id).map(|at| at.max(expected_at))
     }
 
     /// When a session's author last published, or was last in contact. An outbox uploads its messages long after their publication.

@@ -169,7 +169,7 @@ fn a_keeper_sends_voided_messages_to_no_member_that_asks_for_them() {
             let is_update = place.request == Some(WATCH) && place.is_response;
             let Update::Haves(mut haves, ..) = Update::from_bytes(frame).filter(|_| is_update)? else { return None };
             haves.iter_mut().for_each(|have| have.held = have.confirmed.clone());
-            Some(Update::Haves(haves, Default::default(), Default::default()).to_bytes())
+            Some(Update::Haves(haves, Default::default(), Default::default(), Default::default()).to_bytes())
         });
         let member = newcomer(&Machine::new(&mut world), &owner).await;
         assert_eq!((stored(&member).await.0.len(), member.topic.stats().messages_refused.scope), (3, 0));
@@ -279,7 +279,7 @@ fn a_keeper_that_offers_voided_messages_is_asked_for_nothing_until_there_is_a_ma
             let Update::Haves(mut haves, ..) = Update::from_bytes(frame).filter(|_| is_update)? else { return None };
             haves.iter_mut().for_each(|have| have.held = have.confirmed.clone());
             haves.retain(|_| place.index <= 3);
-            Some(Update::Haves(haves, Default::default(), Default::default()).to_bytes())
+            Some(Update::Haves(haves, Default::default(), Default::default(), Default::default()).to_bytes())
         });
         machines[0].set_cut_off(true);
         let owner = accept(&machines[0], &keeper.invitation()).await.unwrap();

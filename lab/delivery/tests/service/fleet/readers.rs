@@ -50,7 +50,7 @@ impl Tamper for Filter {
         if is_update && let Some(Update::Haves(haves, ..)) = Update::from_bytes(&frame) {
             self.have_frames.fetch_add(1, Relaxed);
             if self.always_needs_reply.load(Relaxed) {
-                return vec![Update::Haves(haves, Reply::Needed, Default::default()).to_bytes()];
+                return vec![Update::Haves(haves, Reply::Needed, Default::default(), Default::default()).to_bytes()];
             }
         }
         vec![frame]

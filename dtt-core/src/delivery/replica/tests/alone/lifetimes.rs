@@ -67,7 +67,7 @@ fn an_idle_node_drops_its_backlog_for_a_silent_neighbor_after_two_minutes() {
 fn a_have_makes_a_full_index_drop_its_oldest_sessions() {
     let mut node = Node::plain();
     let old = (0..9300).map(|start| claim(session_at(3, start), 1, 3_600_000));
-    node.send(1, Update::Haves(old.collect(), Default::default(), Default::default())).until(100);
+    node.send(1, Update::Haves(old.collect(), Default::default(), Default::default(), Default::default())).until(100);
     assert_eq!(node.replica.session_count(), 9300);
     assert_eq!(node.have(1, claim(session(4), 1, 0)).replica.session_count(), 8192 + 1);
 }
@@ -79,6 +79,7 @@ fn a_responder_ends_the_watch_when_the_verdicts_have_not_come_for_10_seconds() {
         1,
         Update::Haves(
             (0..40).map(|start| claim(session_at(3, start), 1, 0)).collect(),
+            Default::default(),
             Default::default(),
             Default::default(),
         ),

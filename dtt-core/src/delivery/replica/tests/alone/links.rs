@@ -52,7 +52,7 @@ fn the_frames_of_a_watch_that_was_replaced_change_no_link() {
         replica.update(
             old,
             false,
-            Update::Haves(vec![offer(session(2), 1, 0)], Default::default(), Default::default()),
+            Update::Haves(vec![offer(session(2), 1, 0)], Default::default(), Default::default(), Default::default()),
         );
         replica.update(old, false, Update::Synced(None));
         replica.watch_ended(old);

@@ -280,7 +280,7 @@ impl Node {
     }
 
     pub(super) fn have(&mut self, name: u8, have: Have) -> &mut Self {
-        self.send(name, Update::Haves(vec![have], Default::default(), Default::default()))
+        self.send(name, Update::Haves(vec![have], Default::default(), Default::default(), Default::default()))
     }
 
     /// Peer 1 lists these keepers.

@@ -74,7 +74,12 @@ fn a_frame_has_at_most_40_haves() {
     let mut node = Node::plain();
     node.send(
         1,
-        Update::Haves((0..41).map(|number| claim(job(number), 1, 0)).collect(), Default::default(), Default::default()),
+        Update::Haves(
+            (0..41).map(|number| claim(job(number), 1, 0)).collect(),
+            Default::default(),
+            Default::default(),
+            Default::default(),
+        ),
     );
     let (task, ..) = node.serve(9, &watch());
     for expected in [(40, true), (1, false)] {

@@ -56,7 +56,7 @@ fn a_round_ends_after_all_its_haves_and_a_large_batch_delays_the_next_one() {
     let mut node = Node::plain();
     let claims = |node: &mut Node, end| {
         let haves = (0..50).map(|start| claim(session_at(3, start), end, 0)).collect();
-        node.send(1, Update::Haves(haves, Default::default(), Default::default()));
+        node.send(1, Update::Haves(haves, Default::default(), Default::default(), Default::default()));
     };
     claims(&mut node, 1);
     let responder = &mut node.respond_to(2, &watch());
@@ -76,6 +76,7 @@ fn verdicts_may_take_10_seconds() {
             1,
             Update::Haves(
                 (0..40).map(|start| claim(session_at(3, start), 1, 0)).collect(),
+                Default::default(),
                 Default::default(),
                 Default::default(),
             ),

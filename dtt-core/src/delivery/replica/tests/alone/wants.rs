@@ -128,6 +128,7 @@ fn a_gap_waits_while_the_haves_of_a_peer_are_not_read() {
             (0..2047).map(|number| offer(job(number), 1, 0)).collect(),
             Default::default(),
             Default::default(),
+            Default::default(),
         ),
     );
     assert!(node.replica.takes_haves(&peer(1)));
@@ -243,6 +244,32 @@ fn that_wait_ends_when_the_author_has_reconciled_or_another_keeper_has_gone_on()
     assert_eq!(node.trace_of(&["gap"]), "9000 gap 0..2");
 }
 
+/// Member 1 passes on that the author of a missing message has a weak link.
+fn hear_of_weak_author(node: &mut Node, have: Have) {
+    let weak_authors = [have.id.author].into();
+    node.send(1, Update::Haves(vec![have], Default::default(), Default::default(), weak_authors));
+}
+
+#[test]
+fn every_node_waits_24_gap_waits_for_a_weak_author_until_that_author_has_reconciled() {
+    for (answers_at, trace) in [(9000, "9000 gap 0..1"), (130_000, "120000 gap 0..1")] {
+        let mut node = Node::plain();
+        hear_of_weak_author(&mut node, claim(session(2), 1, 0));
+        node.until(answers_at).reconcile(2, PLAIN).until(140_000);
+        assert_eq!(node.trace_of(&["gap"]), trace);
+    }
+}
+
+#[test]
+fn a_weak_author_is_awaited_for_its_earlier_session_too_and_no_other_author_is() {
+    for (weak, trace) in [(session_at(2, 9), "120000 gap 0..1"), (session_at(3, 9), "5000 gap 0..1")] {
+        let mut node = Node::plain();
+        node.have(1, claim(session_at(2, 1), 1, 0));
+        hear_of_weak_author(&mut node, claim(weak, 1, 0));
+        assert!(node.until(130_000).trace_of(&["gap"]).starts_with(trace));
+    }
+}
+
 #[test]
 fn a_fruitless_request_is_repeated_after_a_backoff_with_more_time_and_three_end_the_offer() {
     let mut node = Node::plain();
@@ -348,8 +375,16 @@ fn one_want_has_at_most_128_sessions_and_256_ranges() {
     for (sessions, parts, expected) in [(129, 1, [(128, 128), (1, 1)]), (5, 60, [(5, 256), (1, 44)])] {
         let mut node = Node::plain();
         let have = |number| Have { held: evens(parts), ..offer(job(number), 2 * parts, 0) };
-        node.send(1, Update::Haves((0..sessions).map(have).collect(), Default::default(), Default::default()))
-            .until(300);
+        node.send(
+            1,
+            Update::Haves(
+                (0..sessions).map(have).collect(),
+                Default::default(),
+                Default::default(),
+                Default::default(),
+            ),
+        )
+        .until(300);
         for (sessions, ranges) in expected {
             let wanted = &node.want(1).1;
             assert_eq!((wanted.len(), wanted.values().map(Ranges::parts).sum::<usize>()), (sessions, ranges));
