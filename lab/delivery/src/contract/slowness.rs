@@ -16,7 +16,9 @@ pub(super) fn false_miss(facts: &Facts<'_>, reader: usize) -> Option<String> {
     for (at, seen) in own.plain.iter().chain(&own.cursor) {
         for (id, message) in facts.trace.published.iter().filter(|(id, _)| seen.names(id)) {
             let time = message.began..*at;
-            if are_linked(facts, message.process, reader, &time) && still_holds(facts, id, *at) {
+            let has_met =
+                || facts.trace.during(time.clone()).iter().any(|it| it.are_connected(message.process, reader));
+            if are_linked(facts, message.process, reader, &time) && has_met() && still_holds(facts, id, *at) {
                 let id = short(id);
                 return Some(format!("contract 8: process {reader} is told at {at:?} that it has missed {id}"));
             }
@@ -30,22 +32,23 @@ pub(super) fn failed_request(facts: &Facts<'_>, call: &Call) -> Option<String> {
     let (ended, Err(ErrorKind::Lost)) = call.end? else { return None };
     let time = call.began..ended;
     let is_covered = !call.plan.is_to_any && facts.trace.was_congested(time.clone());
-    (is_covered && are_linked(facts, call.from, call.to, &time)).then(|| format!("contract 8: {call:?} is lost"))
+    // Members that have just met, or have just been cut off, may still be repeating a dial.
+    let since = call.began.checked_sub(INTRODUCTION)?;
+    let had_met = facts.trace.were_connected(call.from, call.to, since..since);
+    let is_linked = had_met && are_linked(facts, call.from, call.to, &(since..ended));
+    (is_covered && is_linked).then(|| format!("contract 8: {call:?} is lost"))
 }
 
 /// Whether "two members have the default options, are neither paused nor suspended, and have 8 kB/s available between them". No link of a
 /// scenario is slower than that.
 fn are_linked(facts: &Facts<'_>, one: usize, other: usize, time: &Range<Duration>) -> bool {
-    // Members that have just met, or have just been cut off, may still be repeating a dial.
-    let Some(since) = time.start.checked_sub(INTRODUCTION).filter(|_| time.start <= time.end) else { return false };
-    let whole_time = since..time.end;
-
     let is_ordinary = |process: usize| {
-        facts.is_member(process) && has_default_options(facts.options(process)) && facts.works(process, &whole_time)
+        facts.is_member(process) && has_default_options(facts.options(process)) && facts.works(process, time)
     };
-    let had_met = facts.trace.were_connected(one, other, since..since);
-    let has_path = !facts.trace.was_cut(whole_time.clone());
-    facts.scenario.limits.is_empty() && had_met && has_path && is_ordinary(one) && is_ordinary(other)
+    if time.start > time.end || !facts.scenario.limits.is_empty() {
+        return false;
+    }
+    !facts.trace.was_cut(time.clone()) && is_ordinary(one) && is_ordinary(other)
 }
 
 /// A log counts as a default option, unless it has other limits.

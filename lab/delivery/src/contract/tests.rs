@@ -370,6 +370,23 @@ fn a_member_is_not_told_of_a_loss_while_the_linked_author_holds_the_message() {
 }
 
 #[test]
+fn that_holds_also_for_members_that_meet_only_after_the_publication() {
+    for (meeting, rule) in [(43, Some(8)), (50, None)] {
+        let mut run = Run::new(&[SENSOR]);
+        run.scenario.members[SENSOR] = run.scenario.members[KEEPER].clone();
+        let message = run.trace.published.get_mut(&reading()).unwrap();
+        (message.began, message.at) = (seconds(40), seconds(40));
+        for sample in &mut run.trace.samples[..meeting] {
+            sample.components.insert(SENSOR, SENSOR);
+            sample.neighbors.clear();
+        }
+        let missed = Seen::Gap { author: reading().author, session: 1, numbers: 0..1 };
+        run.trace.processes[KEEPER].plain = vec![(seconds(45), missed)];
+        assert_eq!(run.broken_rule(), rule);
+    }
+}
+
+#[test]
 fn a_request_on_a_congested_link_ends_only_by_its_timeout() {
     for (error, rule) in [(ErrorKind::Lost, Some(8)), (ErrorKind::Timeout, None)] {
         let mut run = Run::new(&[]);
