@@ -11,7 +11,7 @@ use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
 use super::timers;
 use crate::base::{
-    connection::{Connection, RecvStream, SendStream, WriteError},
+    connection::{RecvStream, SendStream, WriteError},
     silence::unless_silent,
     time::{Elapsed, timeout},
 };
@@ -102,22 +102,19 @@ pub(super) async fn write_frame(send: &mut SendStream, frame: &[u8], limit: Dura
     Ok(timeout(limit, send.write_all(frame)).await??)
 }
 
-/// Writes a frame of a response. `limit` runs only while the connection sends nothing.
+/// Writes a frame of a response. `limit` runs only while the connection's `sent_bytes` make no progress.
 ///
 /// A peer grants credit in steps of 187 kB, which takes minutes if several streams share a slow link. A peer that has stopped reading this
 /// stream may keep the connection busy with others, so the whole wait has a limit too.
 pub(super) async fn write_response_frame(
-    connection: &Connection,
+    sent_bytes: impl Fn() -> u64,
     send: &mut SendStream,
     frame: &[u8],
     limit: Duration,
 ) -> Result<(), StreamError> {
     let write = write_frame(send, frame, limit.max(timers::MAX_SLOW_WAIT));
-    unless_silent(limit, || connection.counters().sent_bytes / BUSY_FACTOR, write).await?
+    unless_silent(limit, sent_bytes, write).await?
 }
-
-/// Keep-alives and probes must not count as sending, so a connection has to send this many times the least progress.
-pub(super) const BUSY_FACTOR: u64 = 32;
 
 /// The next frame, which has to come.
 pub(super) async fn read_frame(frames: &mut Frames, limit: Duration) -> Result<Bytes, StreamError> {

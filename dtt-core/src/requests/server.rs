@@ -312,7 +312,7 @@ impl RequestServer {
             let part = part??;
             content.extend_from_slice(&part);
 
-            // An empty part says that a long frame is still arriving.
+            // An empty part says that a long frame is still arriving, or may be waiting behind other streams.
             if counted.advances(content.len() as u64) || part.is_empty() {
                 deadline = Instant::now() + timers::BODY_TIMEOUT;
             }
@@ -337,6 +337,7 @@ impl RequestServer {
             let is_interrupted = matches!(answer, Err(Reply::Refused(_))) && self.is_closed();
             (!is_interrupted).then_some(answer)
         };
+        let mut more = more.filter(|part| std::future::ready(!part.as_ref().is_some_and(Bytes::is_empty)));
         tokio::select! {
             biased;
             answer = answer => answer,

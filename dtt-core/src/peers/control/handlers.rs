@@ -18,10 +18,17 @@ use super::{
     newest::NewestRequests,
     request::{ControlRequest, FollowUp, Policy, ResponseBody},
 };
-use crate::base::silence::is_progress;
-use crate::peers::{
-    framing::{Frames, StreamError},
-    stream_auth::{Header, Proofs, StreamAuth},
+use crate::{
+    base::{
+        connection::Connection,
+        silence::{ByteProgress, is_progress},
+        time::{Instant, timeout},
+    },
+    peers::{
+        framing::{Frames, StreamError},
+        stream_auth::{Header, Proofs, StreamAuth},
+        timers,
+    },
 };
 
 type Respond = Box<dyn Fn(EndpointId, &[u8], FollowUp) -> Option<ResponseBody> + Send + Sync>;
@@ -36,15 +43,20 @@ pub(super) struct Handler {
 impl Handler {
     pub(super) fn run(
         &self,
-        peer: EndpointId,
+        connection: &Connection,
         request: &[u8],
         mut frames: Frames,
     ) -> Result<ResponseBody, StreamError> {
         frames.decoder_mut().set_max_frame_length(self.policy.max_follow_up);
         let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot read a follow-up");
-        let frames = if self.policy.reports_progress { with_progress(frames).boxed() } else { frames.boxed() };
+        let frames = if self.policy.reports_progress {
+            let connection = connection.clone();
+            with_progress_of_connection(with_progress(frames), move || connection.counters().received_bytes).boxed()
+        } else {
+            frames.boxed()
+        };
         let more = frames.map(move |frame| frame.inspect_err(log).ok().map(BytesMut::freeze)).boxed();
-        (self.respond)(peer, request, more).ok_or(StreamError::Malformed)
+        (self.respond)(connection.remote_id(), request, more).ok_or(StreamError::Malformed)
     }
 }
 
@@ -62,6 +74,27 @@ fn with_progress(mut frames: Frames) -> impl Stream<Item = std::io::Result<Bytes
                     reported = buffered;
                     return if polled.is_pending() { Poll::Ready(Some(Ok(BytesMut::new()))) } else { polled };
                 }
+            }
+        }
+    })
+}
+
+/// Hundreds of streams may share a weak link, and then each of them looks silent. So for a limited time after a stream's last part, the
+/// bytes that its connection has `received` count as progress too.
+fn with_progress_of_connection(
+    parts: impl Stream<Item = std::io::Result<BytesMut>> + Unpin,
+    received: impl Fn() -> u64,
+) -> impl Stream<Item = std::io::Result<BytesMut>> {
+    let mut counted = ByteProgress::default();
+    counted.restart(received());
+    let state = (parts, received, counted, Instant::now());
+    stream::unfold(state, |(mut parts, received, mut counted, last_part_at)| async move {
+        loop {
+            if let Ok(part) = timeout(timers::FRAME_TIMEOUT, parts.next()).await {
+                return Some((part?, (parts, received, counted, Instant::now())));
+            }
+            if last_part_at.elapsed() < timers::MAX_SLOW_WAIT && counted.advances(received()) {
+                return Some((Ok(BytesMut::new()), (parts, received, counted, last_part_at)));
             }
         }
     })
@@ -125,3 +158,19 @@ pub(crate) struct V2Topic {
 
 /// Finds the open topic whose membership a stream's header proves.
 pub(crate) type FindTopic = Arc<dyn Fn(&Header, &Proofs) -> Option<V2Topic> + Send + Sync>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_connection_speaks_for_a_silent_stream_for_ten_minutes() {
+        for (bytes_per_second, expected) in [(100, 59), (0, 0)] {
+            let began = Instant::now();
+            let received = || began.elapsed().as_secs() * bytes_per_second;
+            let parts = with_progress_of_connection(stream::pending(), received);
+            let an_hour = crate::base::time::sleep(std::time::Duration::from_secs(3600));
+            assert_eq!(parts.take_until(an_hour).count().await, expected);
+        }
+    }
+}

@@ -90,7 +90,8 @@ pub(crate) struct Policy {
     pub(crate) open_timeout: Duration,
     /// How long the response may be silent, and how long each frame that follows the request may take.
     pub(crate) frame_timeout: Duration,
-    /// Whether the handler gets an empty follow-up each time that a part of a long frame has come. It then gets no other empty ones.
+    /// Whether the handler gets an empty follow-up each time that a part of a long frame has come, or other bytes of its connection. It then
+    /// gets no other empty ones.
     pub(crate) reports_progress: bool,
     /// Whether a peer is dialed for it.
     pub(crate) dials: bool,

@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, Mutex, Weak},
 };
 
+use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -23,7 +24,7 @@ use crate::{
     },
     peers::{
         established::Established,
-        framing::{BUSY_FACTOR, StreamError, frames, read_frame, write_response_frame},
+        framing::{Frames, StreamError, frames, read_frame, write_response_frame},
         manager::Peers,
         nat_traversal::forwarding::Forwarder,
         stream_auth::{Header, Proofs},
@@ -36,6 +37,8 @@ use crate::{
 const MAX_UNAUTHENTICATED: usize = 64;
 /// Open requests of one topic on a connection. A member needs far fewer, and further ones are reset.
 const MAX_PER_TOPIC: usize = 1024;
+/// Keep-alives and probes should not count as sending, so a connection has to send this many times the least progress.
+const BUSY_FACTOR: u64 = 32;
 
 /// Serves the control requests on a connection until it ends.
 pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, established: &Established, proofs: &Proofs) {
@@ -127,16 +130,14 @@ impl Responder {
         receive: RecvStream,
         unproven: OwnedSemaphorePermit,
     ) -> Result<(), StreamError> {
-        // The first frames are small, but may wait behind the bulk data of the peer's other streams.
         let mut frames = frames(receive, MAX_REQUEST);
-        let header = Header::try_from(&read_frame(&mut frames, timers::BULK_FRAME_TIMEOUT).await?[..])
-            .or(Err(StreamError::Malformed))?;
+        let header = Header::try_from(&self.read_opening(&mut frames).await?[..]).or(Err(StreamError::Malformed))?;
         let topic = (self.find_topic)(&header, &self.proofs).ok_or(StreamError::Unauthenticated)?;
         let open = self.open_requests(&topic.handlers);
         let _permit = open.capacity.try_acquire().or(Err(StreamError::Refused("too many open requests")))?;
         drop(unproven);
 
-        let request = read_frame(&mut frames, timers::BULK_FRAME_TIMEOUT).await?;
+        let request = self.read_opening(&mut frames).await?;
         if let Some(admission) = topic.auth.admission_of(&request) {
             admission.check(self.peer).await?;
             *stream = stream.take().map(|send| admission.guard(self.peer, send, &mut frames));
@@ -149,7 +150,7 @@ impl Responder {
 
         let handler = topic.handlers.find(&request)?;
         let policy = handler.policy;
-        let run = || handler.run(self.peer, &request, frames);
+        let run = || handler.run(&self.established.connection, &request, frames);
         let mut response =
             if policy.replaces_earlier { open.run_if_newest(handler.kind, stream_number, run)? } else { run()? };
         if policy.is_subscription {
@@ -162,9 +163,13 @@ impl Responder {
         let _unrepeatable = policy.has_side_effects.then(|| self.peers.usage().unrepeatable(self.peer));
         let Some(send) = stream else { return Ok(()) };
         let connection = &self.established.connection;
+        // A program's request cannot be repeated, and its connection may have only a small share of a weak link.
+        let (factor, arrival_limit) =
+            if policy.has_side_effects { (1, policy.frame_timeout) } else { (BUSY_FACTOR, timers::FRAME_TIMEOUT) };
+        let sent_bytes = || connection.counters().sent_bytes / factor;
         while let Some(frame) = response.next().await {
             let frame = frame.ok_or(StreamError::Refused("the handler gave up"))?;
-            if let Err(error) = write_response_frame(connection, send, &frame, policy.frame_timeout).await {
+            if let Err(error) = write_response_frame(sent_bytes, send, &frame, policy.frame_timeout).await {
                 stream.take_if(|_| policy.has_side_effects);
                 return Err(error);
             }
@@ -176,9 +181,14 @@ impl Responder {
             arrived = Box::pin(self.peers.clone().elicit_ack(self.peer, arrived));
         }
         // If the peer cancels the request, QUIC discards the unsent rest only while this task holds the stream.
-        let sent_bytes = || connection.counters().sent_bytes / BUSY_FACTOR;
-        let _ = unless_silent(timers::FRAME_TIMEOUT, sent_bytes, timeout(timers::MAX_SLOW_WAIT, arrived)).await;
+        let _ = unless_silent(arrival_limit, sent_bytes, timeout(timers::MAX_SLOW_WAIT, arrived)).await;
         Ok(())
+    }
+
+    /// The first frames are small, but may wait behind the bulk data of the peer's other streams.
+    async fn read_opening(&self, frames: &mut Frames) -> Result<Bytes, StreamError> {
+        let received = || self.established.connection.counters().received_bytes;
+        unless_silent(timers::BULK_FRAME_TIMEOUT, received, read_frame(frames, timers::MAX_SLOW_WAIT)).await?
     }
 
     /// Waits until the peer has no valid proof for a topic. It polls, because the wall clock may jump.

@@ -206,6 +206,23 @@ fn large_requests_that_share_a_weak_link_are_answered() {
     });
 }
 
+/// Each of the 256 requests gets a packet only every 40 s.
+#[test]
+fn a_weak_member_answers_the_requests_of_many_members_at_once() {
+    simulate(async |mut world| {
+        let team = Team::new(&mut world, 7, 8_000, 1.0).await;
+        team.phone.echo(seconds(0.0));
+        let phone = team.phone.id();
+        let ask = |caller: &Member| {
+            caller.call(move |it| async move { it.request(phone, vec![7; 3000], seconds(600.0)).await })
+        };
+        let callers = team.others.iter().flat_map(|caller| [caller; 32]);
+        for response in Vec::from_iter(callers.map(ask)) {
+            assert_eq!(response.await.unwrap().len(), 3000);
+        }
+    });
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Interruption {
     Outage,
