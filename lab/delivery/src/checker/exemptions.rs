@@ -178,7 +178,7 @@ impl Model<'_> {
         has_harmed_side_file || has_foreign_side_file
     }
 
-    /// delivery.md: "When a topic with a log closes, only 8 MiB of an unread history stay readable. The subscriber gets `Lagged` in place of
+    /// results.md: "When a topic with a log closes, only 8 MiB of an unread history stay readable. The subscriber gets `Lagged` in place of
     /// the rest."
     pub(super) fn closes_during_history(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let own = &self.trace.processes[subscriber.process];
