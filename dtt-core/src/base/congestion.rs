@@ -27,7 +27,7 @@ pub(crate) struct LinkState {
     pub(crate) is_fast: bool,
     /// Packets wait in a queue now, which may be on this link.
     pub(crate) is_full: bool,
-    /// It is weak, or full by more evidence than one slow handshake, which distance causes too.
+    /// It is weak, or has been full within the last minute and not fast since. One slow handshake does not count, since distance causes that too.
     pub(crate) is_congested: bool,
 }
 

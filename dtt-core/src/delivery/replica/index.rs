@@ -39,7 +39,7 @@ use crate::{
     delivery::timers::ms,
     events::Message,
     store::{LogIndex, MemoryStore, Store},
-    wire::v2::replication::MAX_AGE,
+    wire::v2::replication::{AuthorLink, MAX_AGE},
 };
 
 /// Sessions that are remembered beside those in the log. Recently active ones stay up to the second limit.
@@ -123,8 +123,8 @@ pub(super) struct Index {
     pub(super) history_unneeded_at: Millis,
     /// Whether the log takes nothing now: see `index/full_disk.rs`.
     pub(super) skips_log: bool,
-    /// Whether this node's link has been congested in this run: see `index/weak_authors.rs`.
-    has_been_congested: bool,
+    /// What this node says of its link: see `index/weak_authors.rs`.
+    own_link: AuthorLink,
     pub(super) missed: u64,
     pub(super) contradictions: u64,
     /// The sessions that hold up their authors' later sessions, and the active sessions that are held up.
@@ -186,7 +186,7 @@ impl Index {
             reunion: Reunion::default(),
             history_unneeded_at: Millis::MIN,
             skips_log: false,
-            has_been_congested: false,
+            own_link: AuthorLink::default(),
             missed: 0,
             contradictions: 0,
             pending: ByAuthor::default(),

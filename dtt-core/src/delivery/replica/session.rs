@@ -11,6 +11,7 @@ use crate::{
         timeline::{Millis, Timeline},
     },
     events::Message,
+    wire::v2::replication::AuthorLink,
 };
 
 /// What a waiting message costs beside its bytes.
@@ -88,8 +89,7 @@ pub(super) struct Session {
     /// Whether only a later session has named its end. The age of its last messages is then unknown.
     pub(super) is_undated: bool,
     pub(super) author_has_log: Option<bool>,
-    /// Whether the author has said that its link has been congested.
-    pub(super) has_weak_author: bool,
+    pub(super) author_link: AuthorLink,
     /// The number and the end of the author's session before this one.
     pub(super) previous: Option<(u64, u64)>,
     /// The author's address when the session began. In a large swarm, a member may have no other way to learn it.

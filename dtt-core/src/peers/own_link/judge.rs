@@ -82,11 +82,12 @@ impl Judge {
 
     pub(super) fn state(&self, now: Instant) -> LinkState {
         let is_only_handshake = self.slow_handshake.map(|(_, at)| at) == self.queued_at();
+        let has_had_queue = self.queued_at().is_some_and(|at| now < at + timers::QUEUE_MEMORY);
         LinkState {
             is_weak: self.is_weak(),
             is_fast: self.fast_at.is_some_and(|at| now < at + timers::FAST_LINK_MEMORY),
             is_full: self.is_full(now),
-            is_congested: self.is_weak() || (self.is_full(now) && !is_only_handshake),
+            is_congested: self.is_weak() || (has_had_queue && !is_only_handshake),
         }
     }
 

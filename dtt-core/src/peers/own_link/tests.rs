@@ -74,6 +74,20 @@ fn a_link_is_weak_only_if_all_paths_keep_a_queue_at_a_slow_rate() {
 }
 
 #[test]
+fn one_queue_makes_a_link_congested_for_a_minute_unless_it_is_fast_sooner() {
+    for (later_polls, rate, is_congested) in [(239, 0, true), (240, 0, false), (20, 200_000, false)] {
+        let mut polls = Polls::new();
+        polls.run(1, &[900, 900], 8_000, false);
+        polls.run(later_polls, &[80, 80], rate, false);
+        assert_eq!(polls.judge.state(polls.now).is_congested, is_congested, "{later_polls}");
+    }
+
+    let mut polls = Polls::new();
+    polls.judge.note_first_handshake(polls.now, peer(0), ms(600));
+    assert!(!polls.judge.state(polls.now).is_congested, "the peer may only be far away");
+}
+
+#[test]
 fn a_weak_link_recovers_only_when_it_has_been_fast() {
     for (rate, is_weak) in [(0, true), (199_000, true), (200_000, false)] {
         let mut polls = Polls::weak();

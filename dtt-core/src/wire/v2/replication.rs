@@ -2,7 +2,7 @@
 
 #![allow(unreachable_pub, missing_docs)]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -124,12 +124,12 @@ pub enum Update {
     Hello(Hello),
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
-    /// The last field names those authors of the Haves whose links have been congested.
+    /// The last field has the state of each Have's author, or is empty if all of those are the default.
     Haves(
         Vec<Have>,
         Reply,
         #[serde(deserialize_with = "trailing::or_default")] Audience,
-        #[serde(deserialize_with = "trailing::or_default")] BTreeSet<PeerId>,
+        #[serde(deserialize_with = "trailing::or_default")] Vec<AuthorLink>,
     ),
     /// New entries of the directory, and the keepers and versions of the entries that have become suspected, and departed.
     Keepers(Vec<Advertisement>, Vec<(PeerId, u64)>, Vec<(PeerId, u64)>),
@@ -144,6 +144,16 @@ pub enum Update {
     /// The late sessions that are on their way to the responder, and whether the responder asks the opener to send it no gossip. Each
     /// frame replaces the one before. A watch begins without routes, and with gossip.
     Routes(Vec<(SessionId, Route)>, bool),
+}
+
+/// What an author has said of its link: how often that link has become congested, or has recovered. The greater count is the newer one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AuthorLink(pub u64);
+
+impl AuthorLink {
+    pub(crate) fn is_congested(self) -> bool {
+        !self.0.is_multiple_of(2)
+    }
 }
 
 /// How a session's next message is on its way to a member. The lesser route is the better one.

@@ -9,8 +9,8 @@ use super::{
     access::{self, Command},
     filter::Filter,
     replication::{
-        AckMode, Audience, AwaitStored, Capacity, Frame, GetHave, GetVoided, Hello, Reply, SearchStatus, Serial,
-        Update, Want, Watch, WatchRequest,
+        AckMode, Audience, AuthorLink, AwaitStored, Capacity, Frame, GetHave, GetVoided, Hello, Reply, SearchStatus,
+        Serial, Update, Want, Watch, WatchRequest,
     },
     values::{self, Coverage, GetVoidedValues, Rank, Role, Status, WatchValues},
 };
@@ -120,12 +120,12 @@ fn each_field_of_a_hello_keeps_its_place() {
 
 #[test]
 fn the_frames_of_a_watch_keep_their_last_fields() {
-    assert_frame(Update::Haves(Vec::new(), Reply::Unneeded, Audience::Reader, [].into()), &[&[2, 0, 1, 0, 0]]);
+    assert_frame(Update::Haves(Vec::new(), Reply::Unneeded, Audience::Reader, Vec::new()), &[&[2, 0, 1, 0, 0]]);
     let read = [(SESSION, Ranges::of(3, 5))].into();
-    let relayed = Update::Haves(Vec::new(), Reply::Needed, Audience::Nobody(read), [AUTHOR].into());
-    assert_frame(relayed, &[&[2, 0, 0, 1, 1], &AUTHOR, &[7, 1, 1, 3, 5, 1], &AUTHOR]);
+    let relayed = Update::Haves(Vec::new(), Reply::Needed, Audience::Nobody(read), vec![AuthorLink(3)]);
+    assert_frame(relayed, &[&[2, 0, 0, 1, 1], &AUTHOR, &[7, 1, 1, 3, 5, 1, 3]]);
     let of_last_release = Update::from_bytes(&[2, 0, 1]);
-    assert_eq!(of_last_release, Some(Update::Haves(Vec::new(), Reply::Unneeded, Audience::Reader, [].into())));
+    assert_eq!(of_last_release, Some(Update::Haves(Vec::new(), Reply::Unneeded, Audience::Reader, Vec::new())));
     assert_frame(Update::Keepers(Vec::new(), Vec::new(), vec![(AUTHOR, 6)]), &[&[3, 0, 0, 1], &AUTHOR, &[6]]);
     assert_frame(Update::Synced(Some(SearchStatus::Running)), &[&[4, 1, 0]]);
     assert_frame(Update::Synced(Some(SearchStatus::Ended { age_ms: 8, has_reached_dht: true })), &[&[4, 1, 1, 8, 1]]);

@@ -186,7 +186,7 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
     let reaches_author =
         trace.living(time.clone()).filter(is_author).any(|it| model.asks(process, it, id, time.clone()));
     let have_logs = model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some();
-    // results.md: "The author does not answer, and its link has been congested in its present run."
+    // results.md: "The author does not answer, and has last said that its link is congested."
     let mut runs = (0..trace.processes.len()).filter(is_author).map(|it| &trace.processes[it]);
     let was_congested = runs.any(|it| it.started < came && trace.was_congested(it.started..came));
     if (have_logs || was_congested) && !reaches_author && !model.is_unordered(process) {

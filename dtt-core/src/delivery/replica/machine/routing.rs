@@ -98,9 +98,7 @@ impl Replica {
             self.routes.has_news = true;
             self.run_by(self.now);
         }
-        if own_link.is_congested {
-            self.index.note_own_congestion();
-        }
+        self.index.note_own_link(own_link.is_congested);
         if own_link.is_full {
             self.routes.full_at = Some(self.now);
         }

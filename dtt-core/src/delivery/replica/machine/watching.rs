@@ -118,17 +118,17 @@ impl Replica {
         match update {
             Update::Hello(hello) => self.hello(task, hello),
             Update::Digests(_) => {}
-            Update::Haves(haves, reply, audience, weak_authors) => {
+            Update::Haves(haves, reply, audience, author_links) => {
                 self.evict();
                 if let Some(watch) = self.watched(task).and_then(Link::watch_mut) {
                     watch.only_relays = audience != Audience::Reader;
                 }
-                for mut have in haves {
+                for (place, mut have) in haves.into_iter().enumerate() {
                     let read = audience.read(&have, is_keeper);
                     have.confirmed = have.confirmed.within(&read);
                     self.take_have(task, is_keeper, &have, &read);
-                    if weak_authors.contains(&have.id.author) {
-                        self.index.note_weak_author(have.id);
+                    if let Some(author_link) = author_links.get(place) {
+                        self.index.note_author_link(have.id, *author_link);
                     }
                     let is_authors_own_copy = task.peer == have.id.author && audience == Audience::Reader;
                     if !is_authors_own_copy {

@@ -244,17 +244,28 @@ fn that_wait_ends_when_the_author_has_reconciled_or_another_keeper_has_gone_on()
     assert_eq!(node.trace_of(&["gap"]), "9000 gap 0..2");
 }
 
-/// Member 1 passes on that the author of a missing message has a weak link.
-fn hear_of_weak_author(node: &mut Node, have: Have) {
-    let weak_authors = [have.id.author].into();
-    node.send(1, Update::Haves(vec![have], Default::default(), Default::default(), weak_authors));
+/// Member 1 passes on how often the link of an author has become congested or has recovered.
+fn hear_of_link(node: &mut Node, have: Have, changes: u64) {
+    let link = crate::wire::v2::replication::AuthorLink(changes);
+    node.send(1, Update::Haves(vec![have], Default::default(), Default::default(), vec![link]));
+}
+
+#[test]
+fn only_the_newest_word_of_an_author_about_its_link_counts() {
+    for (words, trace) in [([1, 2], "5000 gap 0..1"), ([2, 1], "5000 gap 0..1"), ([3, 2], "120000 gap 0..1")] {
+        let mut node = Node::plain();
+        for changes in words {
+            hear_of_link(&mut node, claim(session(2), 1, 0), changes);
+        }
+        assert_eq!(node.until(130_000).trace_of(&["gap"]), trace);
+    }
 }
 
 #[test]
 fn every_node_waits_24_gap_waits_for_a_weak_author_until_that_author_has_reconciled() {
     for (answers_at, trace) in [(9000, "9000 gap 0..1"), (130_000, "120000 gap 0..1")] {
         let mut node = Node::plain();
-        hear_of_weak_author(&mut node, claim(session(2), 1, 0));
+        hear_of_link(&mut node, claim(session(2), 1, 0), 1);
         node.until(answers_at).reconcile(2, PLAIN).until(140_000);
         assert_eq!(node.trace_of(&["gap"]), trace);
     }
@@ -265,7 +276,7 @@ fn a_weak_author_is_awaited_for_its_earlier_session_too_and_no_other_author_is()
     for (weak, trace) in [(session_at(2, 9), "120000 gap 0..1"), (session_at(3, 9), "5000 gap 0..1")] {
         let mut node = Node::plain();
         node.have(1, claim(session_at(2, 1), 1, 0));
-        hear_of_weak_author(&mut node, claim(weak, 1, 0));
+        hear_of_link(&mut node, claim(weak, 1, 0), 1);
         assert!(node.until(130_000).trace_of(&["gap"]).starts_with(trace));
     }
 }
