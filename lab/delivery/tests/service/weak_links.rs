@@ -161,12 +161,12 @@ fn the_others_are_told_of_the_loss_if_the_author_dies_in_the_middle() {
             sleep(seconds(6.0)).await;
             team.phone.kill();
 
-            // A keeper waits two minutes for an author with a log.
+            // The readers need up to a minute to notice the death, and then wait two minutes for a weak author.
             let killed_at = Instant::now();
             for mut events in subscriptions.into_iter().skip(1) {
                 assert!(matches!(next_delivery(&mut events).await, dtt_core::Event::Missed { .. }));
             }
-            assert_within(killed_at.elapsed().as_millis(), 0..60_000);
+            assert_within(killed_at.elapsed().as_millis(), 0..180_000);
             team.end();
         }
     });
