@@ -11,6 +11,9 @@
 //! On a weak link, acknowledgments wait in a queue for seconds, or are lost there. So the time without an answer counts only while no
 //! data of the peer arrives, and a measured queue extends the wait. A relay is reached over TCP. When a full queue drops one of its
 //! segments, nothing passes until TCP has repeated that segment. No queue can be measured meanwhile, so the one from before counts.
+//!
+//! A queue can also fill before any round trip has shown it, and the peer is then suspected by mistake. The topics recover from that, but a
+//! request cannot be repeated. So a peer with an open request counts as dead only when nothing at all has come from it for a while.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -45,6 +48,9 @@ struct Peer {
     sent: u64,
     /// The bytes that had come from it at the last poll.
     received_bytes: u64,
+    /// The frames that had come from it at the last poll, and when that number last changed.
+    received: u64,
+    heard_at: Option<Instant>,
     /// Since when something is unanswered.
     since: Option<Instant>,
     suspicion: Option<Suspicion>,
@@ -153,8 +159,13 @@ impl Detector {
         let excused = stretch(timers::DETECTOR_POLL_INTERVAL, lag);
 
         let mut verdicts = Vec::new();
-        for (id, &Counts { acks, sent, received_bytes, .. }) in counts {
-            let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks, sent, received_bytes, ..Peer::default() });
+        for (id, &Counts { acks, sent, received, received_bytes, .. }) in counts {
+            let new = || Peer { acks, sent, received, received_bytes, ..Peer::default() };
+            let peer = self.peers.entry(*id).or_insert_with(new);
+            if std::mem::replace(&mut peer.received, received) != received {
+                peer.heard_at = Some(now);
+            }
+
             // A peer that gets no packets stops sending data when its congestion window is full, so this does not hide a broken path.
             let has_sent_data = is_progress(peer.received_bytes, received_bytes);
             peer.received_bytes = received_bytes;
@@ -247,6 +258,15 @@ impl Detector {
             }
         }
         verdicts
+    }
+
+    /// Until when each suspected peer may only be slow. Over a path that works in one direction, its packets would arrive forever.
+    fn request_deadlines(&self) -> impl Iterator<Item = (&EndpointId, Instant)> {
+        self.peers.iter().filter_map(|(id, peer)| {
+            let latest = peer.suspicion?.since + timers::GIVE_UP_AFTER;
+            let silent_since = peer.since.max(peer.heard_at)?;
+            Some((id, latest.min(silent_since + timers::REQUEST_DEAD_AFTER)))
+        })
     }
 
     /// The peers whose connections are to be closed.
@@ -359,6 +379,9 @@ async fn detect(
                 connection.send_datagram(Bytes::new());
             }
 
+            for (peer, deadline) in detector.request_deadlines() {
+                peers.spare_requests(peer, deadline);
+            }
             for verdict in verdicts {
                 tracing::debug!(target: "dtt::node", ?verdict);
                 match verdict {
@@ -535,6 +558,22 @@ mod tests {
             assert_eq!(given_up_after, expected);
             // On a path that works in one direction, the verdict comes each second from the third on.
             assert_eq!(suspicions as u64, if is_one_way { expected.unwrap_or(59) - 2 } else { 1 });
+        }
+    }
+
+    #[test]
+    fn a_request_outlasts_five_silent_seconds_but_not_a_path_that_works_in_one_direction() {
+        // Peer 2 acknowledges nothing, and is suspected at 1.75 s.
+        for (heard_until, expected) in [(0, 5250), (3000, 8000), (60_000, 9750)] {
+            let (mut detector, began) = (Detector::default(), Instant::now());
+            for round in 0..40 {
+                let answering = Counts { acks: round, sent: round, round_trip: ROUND_TRIP, ..Counts::default() };
+                let silent = Counts { acks: 0, received: round.min(heard_until / 250), ..answering };
+                let now = began + timers::DETECTOR_POLL_INTERVAL * round as u32;
+                detector.poll(&[(peer(1), answering), (peer(2), silent)].into(), now);
+            }
+            let deadlines: Vec<_> = detector.request_deadlines().collect();
+            assert_eq!(deadlines, [(&peer(2), began + Duration::from_millis(expected))]);
         }
     }
 

@@ -278,6 +278,13 @@ impl Peers {
         });
     }
 
+    /// Puts off the time at which a suspected peer counts as dead, if a request to or from that peer would be lost with its connection.
+    pub(super) fn spare_requests(&self, peer: &EndpointId, until: Instant) {
+        if self.usage().has_unrepeatable(peer) {
+            self.with(peer, |entry| entry.spared_until = Some(until));
+        }
+    }
+
     pub(super) fn note_refused_tunnel(&self, target: &EndpointId) {
         self.with(target, |entry| entry.refused_tunnel_at = Some(Instant::now()));
     }

@@ -40,6 +40,8 @@ pub(crate) struct Entry {
     pub(crate) connections: Vec<Established>,
     /// Since when the failure detector has suspected the peer.
     pub(super) suspected_since: Option<Instant>,
+    /// Until when an open request keeps the suspected peer from counting as dead.
+    pub(super) spared_until: Option<Instant>,
     /// When a connection last timed out, or ended while the peer was suspected.
     pub(super) lost_at: Option<Instant>,
     /// When the peer last refused to be the target of a tunnel through this node.
@@ -75,7 +77,8 @@ impl Entry {
 
     /// When the peer counts as dead, unless it responds first.
     pub(super) fn gone_at(&self) -> Option<Instant> {
-        self.suspected_since.map(|since| since + timers::DEAD_AFTER)
+        let usual = self.suspected_since? + timers::DEAD_AFTER;
+        Some(usual).max(self.spared_until)
     }
 
     /// Whether the peer has stopped responding without closing: it was killed, or is cut off.

@@ -194,6 +194,31 @@ fn requests_outlast_a_pause_and_fail_soon_after_a_kill() {
     });
 }
 
+/// The other members' answers let the caller suspect the silent one sooner than it would alone.
+#[test]
+fn in_a_team_a_request_outlasts_a_pause_of_four_seconds_and_fails_soon_after_a_kill() {
+    simulate(async |mut world| {
+        for killed_after in [0.1, 5.1, 5.6] {
+            let [a, b, c] = world.swarm().await;
+            b.echo(seconds(20.0));
+            let answer = a.ask(b.id(), vec![]);
+            for (status, time) in [(Status::Running, 4.9), (Status::Stopped, 4.5), (Status::Running, 0.0)] {
+                b.peer.process.set_status(status);
+                sleep(seconds(time)).await;
+            }
+            answer.await.unwrap();
+
+            let answer = a.ask(b.id(), vec![]);
+            sleep(seconds(killed_after)).await;
+            b.kill();
+            let begin = Instant::now();
+            assert_eq!(answer.await.unwrap_err().kind(), ErrorKind::Lost);
+            assert_within(begin.elapsed().as_millis(), 0..7000);
+            [a, c].iter().for_each(Member::kill);
+        }
+    });
+}
+
 #[test]
 fn a_handler_of_the_join_answers_while_the_join_waits() {
     simulate(async |mut world| {

@@ -166,7 +166,7 @@ fn the_others_are_told_of_the_loss_if_the_author_dies_in_the_middle() {
             for mut events in subscriptions.into_iter().skip(1) {
                 assert!(matches!(next_delivery(&mut events).await, dtt_core::Event::Missed { .. }));
             }
-            assert_within(killed_at.elapsed().as_millis(), 0..180_000);
+            assert_within(killed_at.elapsed().as_millis(), 115_000..180_000);
             team.end();
         }
     });
@@ -220,6 +220,36 @@ fn a_weak_member_answers_the_requests_of_many_members_at_once() {
         for response in Vec::from_iter(callers.map(ask)) {
             assert_eq!(response.await.unwrap().len(), 3000);
         }
+    });
+}
+
+/// An idle connection has measured no queue. So to the caller, the first seconds of the photo look like the other member's death.
+#[test]
+fn a_request_outlasts_a_deep_queue_that_fills_at_once() {
+    simulate(async |mut world| {
+        let mut failed = Vec::new();
+        for [uploads, downloads] in [[true, false], [false, true], [true, true]] {
+            for (delay, phone_calls) in [0.0, 0.5, 1.5, 3.0].into_iter().flat_map(|it| [(it, false), (it, true)]) {
+                let team = Team::new(&mut world, 3, 8_000, 4.0).await;
+                for (author, _) in [(&team.phone, uploads), (&team.others[0], downloads)].iter().filter(|it| it.1) {
+                    author.publish(numbered(0..1, 120_000)).await;
+                }
+                sleep(seconds(delay)).await;
+
+                let mut calls = Vec::new();
+                for other in &team.others {
+                    let (caller, target) = if phone_calls { (&team.phone, other) } else { (other, &team.phone) };
+                    target.echo(seconds(2.0));
+                    let target = target.id();
+                    calls.push(caller.call(move |it| async move { it.request(target, "hi", seconds(600.0)).await }));
+                }
+                for call in calls {
+                    failed.extend(call.await.err().map(|error| (uploads, downloads, delay, phone_calls, error.kind())));
+                }
+                team.end();
+            }
+        }
+        assert_eq!(failed, []);
     });
 }
 
