@@ -7,7 +7,9 @@ use dtt_core::{
     SecretKey, Ticket, TopicId,
     lab::Card,
     simulation::{
-        replication::{Advertisement, Capacity, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
+        replication::{
+            Advertisement, AuthorLink, Capacity, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch,
+        },
         values::{self, Rank, Record, Role, Status},
     },
     wire::v2::{Envelope, Head, TopicKeys, Unsigned},
@@ -174,7 +176,7 @@ impl Faulty {
                     haves.into_iter().take(4).map(false_have).collect(),
                     Default::default(),
                     Default::default(),
-                    Default::default(),
+                    (0..random_range(0..5)).map(|_| AuthorLink(absurd())).collect(),
                 )]
             }
             Update::Hello(mut hello) if self.tells(UPDATE, 0.5) => {

@@ -10,8 +10,8 @@ use crate::{
     wire::v2::{
         Head,
         replication::{
-            AckMode, Advertisement, Capacity, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus, Update,
-            Want, Watch,
+            AckMode, Advertisement, AuthorLink, Capacity, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus,
+            Update, Want, Watch,
         },
     },
 };
@@ -71,7 +71,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
             (0..=input.below(3)).map(|_| have(swarm, input)).collect(),
             Default::default(),
             Default::default(),
-            Default::default(),
+            (0..input.below(5)).map(|_| AuthorLink(number(input))).collect(),
         ),
     }
 }

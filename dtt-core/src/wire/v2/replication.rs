@@ -154,6 +154,12 @@ impl AuthorLink {
     pub(crate) fn is_congested(self) -> bool {
         !self.0.is_multiple_of(2)
     }
+
+    /// The least count from this one on that states this. Only a liar's count can be too great for that.
+    pub(crate) fn stating(self, is_congested: bool) -> Self {
+        let has_changed = self.is_congested() != is_congested;
+        Self(self.0.wrapping_add(u64::from(has_changed)))
+    }
 }
 
 /// How a session's next message is on its way to a member. The lesser route is the better one.

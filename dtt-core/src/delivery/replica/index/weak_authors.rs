@@ -5,6 +5,8 @@
 //! statement on, and the readers [wait longer](crate::delivery::replica::scheduler) for that author.
 //!
 //! A short outage looks like congestion too. So the author also states its recovery, or its death would be reported late for good.
+//!
+//! Each run counts from 0, so the members may hold a greater count of an earlier run. The author then hears that count, and goes on from there.
 
 use super::{Index, sessions_of};
 use crate::{
@@ -17,7 +19,7 @@ impl Index {
         if self.own_link.is_congested() == is_congested {
             return;
         }
-        self.own_link.0 += 1;
+        self.own_link = self.own_link.stating(is_congested);
 
         // The Have of the newest session speaks for the earlier ones too.
         let newest = self.newest_session_of(self.own.author);
@@ -31,9 +33,16 @@ impl Index {
 
     /// A peer has passed on what the author of this session has said.
     pub(in crate::delivery::replica) fn note_author_link(&mut self, id: SessionId, link: AuthorLink) {
-        let Some(session) = self.sessions.get_mut(&id).filter(|_| id.author != self.own.author) else { return };
-        if link > session.author_link {
+        let Some(session) = self.sessions.get_mut(&id) else { return };
+        if id.author != self.own.author {
+            if link > session.author_link {
+                session.author_link = link;
+                self.changed.insert(id);
+            }
+        } else if link > self.own_link && session.author_link == AuthorLink::default() {
+            // This happens once for each session. Otherwise, two processes with one key would outbid each other forever.
             session.author_link = link;
+            self.own_link = link.stating(self.own_link.is_congested());
             self.changed.insert(id);
         }
     }
@@ -41,7 +50,8 @@ impl Index {
     /// Whether the author is weak in this session or in its newest one, which may still be uploading this session.
     pub(in crate::delivery::replica) fn has_weak_author(&self, id: &SessionId) -> bool {
         let mut ids = [*id].into_iter().chain(self.newest_session_of(id.author));
-        ids.any(|id| self.sessions.get(&id).is_some_and(|session| session.author_link.is_congested()))
+        let is_congested = |id| self.sessions.get(&id).is_some_and(|session| session.author_link.is_congested());
+        id.author != self.own.author && ids.any(is_congested)
     }
 
     /// What a frame with these Haves states.

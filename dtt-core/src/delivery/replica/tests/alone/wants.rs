@@ -262,6 +262,24 @@ fn only_the_newest_word_of_an_author_about_its_link_counts() {
 }
 
 #[test]
+fn an_author_goes_on_from_a_greater_count_of_its_earlier_run_once() {
+    let cases = [(true, [4, 0], 5), (true, [5, 0], 5), (false, [5, 0], 6), (true, [1, 0], 1), (true, [4, 6], 5)];
+    for (is_congested, heard, stated) in cases {
+        let mut node = Node::plain();
+        node.input(|replica| replica.set_own_link(LinkState { is_congested, ..LinkState::default() }));
+        let (watcher, ..) = node.publish(0).serve(1, &watch());
+        let mut frames = node.frames(watcher);
+        for changes in heard {
+            hear_of_link(&mut node, claim(session(0), 1, 0), changes);
+        }
+        frames.extend(node.until(1000).frames(watcher));
+
+        let links = frames.into_iter().flat_map(|it| if let Update::Haves(.., links) = it { links } else { vec![] });
+        assert_eq!(links.map(|link| link.0).max(), Some(stated));
+    }
+}
+
+#[test]
 fn every_node_waits_24_gap_waits_for_a_weak_author_until_that_author_has_reconciled() {
     for (answers_at, trace) in [(9000, "9000 gap 0..1"), (130_000, "120000 gap 0..1")] {
         let mut node = Node::plain();
