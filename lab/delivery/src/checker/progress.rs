@@ -1,6 +1,6 @@
 //! A message comes soon after it can, a call ends soon after its condition holds, and nothing fails without a reason.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use dtt_core::{DeliveryConfig, ErrorKind, MessageId};
 
@@ -179,6 +179,21 @@ fn far_downloads(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, cam
     FAR_DOWNLOAD * sizes.filter(|size| *size > largest_nearby.max(INLINE)).count() as u32
 }
 
+/// connectivity.md: a node's link is full only if "no path has had a round trip below 250 ms".
+fn may_have_been_congested(model: &Model<'_>, process: usize, until: Duration) -> bool {
+    let (scenario, trace) = (model.scenario, model.trace);
+    let own = &trace.processes[process];
+    let is_slow_path = |other: usize| {
+        let ends = [own.member, trace.processes[other].member];
+        let is_weak = scenario.weak_link.is_some_and(|(weak, _)| ends.contains(&weak));
+        let is_slow = |(behind, _): &(BTreeSet<usize>, u32)| behind.contains(&ends[0]) != behind.contains(&ends[1]);
+        is_weak || scenario.slow_link.as_ref().is_some_and(is_slow)
+    };
+    let end = [own.killed, own.closed].into_iter().flatten().fold(until, Duration::min);
+    let has_only_queues = |sample: &Sample| sample.is_congested && sample.neighbors_of(process).all(is_slow_path);
+    own.started < end && trace.during(own.started..end).iter().any(has_only_queues)
+}
+
 /// "When a message is lost" in delivery.md: how long a message may have been held back behind its author's earlier ones.
 fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, came: Duration) -> Duration {
     let (trace, process, time) = (model.trace, subscriber.process, before(came, PROGRESS));
@@ -187,8 +202,7 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
         trace.living(time.clone()).filter(is_author).any(|it| model.asks(process, it, id, time.clone()));
     let have_logs = model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some();
     // results.md: "The author does not answer, and has last said that its link is congested."
-    let mut runs = (0..trace.processes.len()).filter(is_author).map(|it| &trace.processes[it]);
-    let was_congested = runs.any(|it| it.started < came && trace.was_congested(it.started..came));
+    let was_congested = (0..trace.processes.len()).filter(is_author).any(|it| may_have_been_congested(model, it, came));
     if (have_logs || was_congested) && !reaches_author && !model.is_unordered(process) {
         return AUTHOR_WAIT + contact_before_wait(model, process, id, came);
     }
