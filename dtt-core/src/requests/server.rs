@@ -439,6 +439,16 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_sign_of_progress_after_the_content_does_not_end_a_request() {
+        let incoming = Arc::new(RequestServer::new(100, Arc::default()));
+        let mut requests = incoming.take();
+        let more = stream::iter([Some(Bytes::new())]).chain(stream::pending()).boxed();
+        let mut answer = incoming.answer(SecretKey::from_bytes(&[1; 32]).public(), Call(0), more);
+        assert_eq!(poll(answer.next()), None);
+        assert!(requests.next().await.unwrap().is_open());
+    }
+
+    #[tokio::test]
     async fn a_request_that_the_program_keeps_frees_its_capacity_when_it_ends() {
         let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let (mut requests, mut kept) = (incoming.take(), Vec::new());

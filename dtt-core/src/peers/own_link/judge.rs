@@ -82,12 +82,11 @@ impl Judge {
 
     pub(super) fn state(&self, now: Instant) -> LinkState {
         let is_only_handshake = self.slow_handshake.map(|(_, at)| at) == self.queued_at();
-        let has_had_queue = self.queued_at().is_some_and(|at| now < at + timers::QUEUE_MEMORY);
         LinkState {
             is_weak: self.is_weak(),
             is_fast: self.fast_at.is_some_and(|at| now < at + timers::FAST_LINK_MEMORY),
             is_full: self.is_full(now),
-            is_congested: self.is_weak() || (has_had_queue && !is_only_handshake),
+            is_congested: self.is_weak() || (self.has_had_queue(now) && !is_only_handshake),
         }
     }
 
@@ -105,7 +104,11 @@ impl Judge {
     pub(super) fn is_tight(&self, now: Instant) -> bool {
         let Some(queued_at) = self.queued_at() else { return self.is_weak() };
         let shows_room = |at: Instant| at > queued_at + timers::LINK_QUIET_TIME && now >= at + timers::LINK_QUIET_TIME;
-        self.is_weak() || (now < queued_at + timers::QUEUE_MEMORY && !self.connected_at.is_some_and(shows_room))
+        self.is_weak() || (self.has_had_queue(now) && !self.connected_at.is_some_and(shows_room))
+    }
+
+    fn has_had_queue(&self, now: Instant) -> bool {
+        self.queued_at().is_some_and(|at| now < at + timers::QUEUE_MEMORY)
     }
 
     /// When a poll of the last seconds has last counted more than a trickle of bytes.
