@@ -219,7 +219,7 @@ impl History {
         }
 
         // Messages that were on their way when the room ran out keep their content, as long as memory allows.
-        let lacks_memory = self.deferred_bytes > self.limits.max_bytes / 2;
+        let lacks_memory = self.deferred_bytes > self.spare_memory();
         let leaves_it_to_log = self.is_resting || lacks_memory || self.room_in_log(queued) > 0;
         let run = Run::of(event).filter(|run| leaves_it_to_log && log.holds(&run.id, run.numbers.start));
         self.deferred_count += 1;
@@ -279,6 +279,11 @@ impl History {
     /// Whether the queue of a cursor takes events beyond its capacity, because the log may trim them before the reader gets there.
     pub(super) fn reads_ahead(&self, queued: Queued) -> bool {
         self.is_fetching() && queued.bytes < self.limits.max_bytes / 2 && self.room_in_log(queued) < READ_AHEAD
+    }
+
+    /// How many bytes may wait in memory beyond what is read ahead.
+    pub(super) fn spare_memory(&self) -> usize {
+        self.limits.max_bytes / 2
     }
 
     pub(super) fn has_log(&self) -> bool {

@@ -46,6 +46,8 @@ pub(crate) struct State {
     keeps_up: bool,
     /// Set until the reader has worked off its history.
     history: Option<Box<History>>,
+    /// Set while so many events wait in the queue's feed that no more of the history may be fetched.
+    is_feed_behind: bool,
     closed: bool,
     waker: Option<Waker>,
     /// A producer that waits for capacity, or for the reader to be dropped.
@@ -246,6 +248,15 @@ impl Queue {
         self.lock().history.is_some()
     }
 
+    /// The bytes that the feed may hold back from a queue with a history.
+    pub(crate) fn history_memory(&self) -> Option<usize> {
+        self.lock().history.as_ref().map(|history| history.spare_memory())
+    }
+
+    pub(crate) fn set_feed_behind(&self, is_behind: bool) {
+        self.lock().is_feed_behind = is_behind;
+    }
+
     /// Like [`Queue::push`], but it drops no event.
     pub(crate) fn append(&self, event: Event) -> Option<Waker> {
         let mut state = self.lock();
@@ -294,7 +305,8 @@ impl Queue {
         state.resume_reading_ahead();
 
         let queued = state.memory();
-        Some(state.history.as_mut()?.room(queued, others_wait, now))
+        let room = state.history.as_mut()?.room(queued, others_wait, now);
+        Some(if state.is_feed_behind { 0 } else { room })
     }
 
     /// Like [`Queue::begin_load`], for a log that is about to close.

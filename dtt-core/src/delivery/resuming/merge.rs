@@ -257,7 +257,9 @@ impl Merge {
             self.release(0);
             return None;
         }
-        if !self.queue.has_room_for_logged() {
+        // The next entries may be those of the waiting live events, which need only the room that any subscriber has.
+        let may_free_live = !self.waiting.is_empty() && self.queue.has_room_for_live();
+        if !may_free_live && !self.has_room_for_entry() {
             return Some(Need::Room);
         }
 
@@ -288,7 +290,7 @@ impl Merge {
         match entry {
             Some(Entry::Message(message)) => self.take_message(position, message),
             Some(Entry::Gap { session_id, first, end }) => self.take_gap(position, session_id, first, end),
-            None if !self.queue.has_room_for_logged() => Err(Need::Room),
+            None if !self.has_room_for_entry() => Err(Need::Room),
             None => {
                 self.push(Event::Lagged(None));
                 Ok(true)
@@ -363,9 +365,15 @@ impl Merge {
                 self.release(place);
                 Ok(false)
             }
-            None if self.queue.has_room_for_logged() => Ok(true),
+            None if self.has_room_for_entry() => Ok(true),
             _ => Err(Need::Room),
         }
+    }
+
+    /// An entry can wait in the log, but a history that piles up behind that entry cannot. A queue with a history limits itself, so it takes
+    /// both in their order.
+    fn has_room_for_entry(&self) -> bool {
+        self.queue.has_room_for_logged() || (self.queue.has_history() && self.waiting.is_over(self.capacity))
     }
 
     /// Whether the first waiting event shows that the history begins within the backlog.
@@ -377,11 +385,17 @@ impl Merge {
 
     /// Keeps the waiting events within their bounds.
     fn limit_waiting(&mut self) {
-        // A history is fetched at the pace of its queue, so it must not pile up here.
-        while self.waiting.is_over(self.capacity) && self.queue.has_history() {
+        // With a history, many events wait only while the log is being read, and the fetch pauses for that time. New messages do not pause.
+        // So behind a disk that hangs, the events go ahead in the end, and the backlog comes late.
+        while self.queue.history_memory().is_some_and(|limit| self.waiting.memory() > limit) {
             self.release(0);
         }
-        if !self.waiting.is_over(self.capacity) {
+        let is_over = self.waiting.is_over(self.capacity);
+        self.queue.set_feed_behind(is_over);
+
+        // The log may trim a message or close, so the live copies stay for as long as a subscriber without a log would have them.
+        let fits_into_queue = self.is_claimed && self.queue.depth() + self.waiting.len() <= self.capacity;
+        if !is_over || fits_into_queue || self.queue.has_history() {
             return;
         }
 

@@ -114,8 +114,12 @@ impl Resumer {
                         self.is_stuck.notified().await;
                         continue;
                     }
-                    Need::Room if !self.queue.wait_for_room().await => return,
-                    Need::Room => self.step(|_| {}),
+                    Need::Room => tokio::select! {
+                        biased;
+                        is_open = self.queue.wait_for_room() => if is_open { self.step(|_| {}) } else { return },
+                        // A live event may need entries from the file before there is room.
+                        () = self.is_stuck.notified() => continue,
+                    },
                     Need::Entries { resumed_at, after, last } => self.read(resumed_at, after, last).await,
                 };
                 if let Some(reader) = reader {

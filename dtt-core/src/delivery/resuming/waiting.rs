@@ -6,7 +6,7 @@ use iroh_gossip::proto::DeliveryScope;
 
 use crate::{
     base::ids::SessionId,
-    events::{Event, UNCLAIMED_BYTES, coalesce},
+    events::{EVENT_OVERHEAD, Event, UNCLAIMED_BYTES, coalesce},
 };
 
 /// The position of an event for which it is not known yet which entries precede it.
@@ -59,6 +59,14 @@ impl Waiting {
 
     pub(super) fn is_empty(&self) -> bool {
         self.events.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.events.len()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.bytes + self.events.len() * EVENT_OVERHEAD
     }
 
     pub(super) fn first(&self) -> Option<&Event> {

@@ -268,6 +268,27 @@ fn a_slow_reader_gets_more_than_its_queue_holds() {
     });
 }
 
+/// A queue without a log holds these events too. They are too large for the log's cache, and the log then trims them or closes.
+#[test]
+fn a_burst_that_fits_into_the_queue_does_not_depend_on_the_log() {
+    simulate(async |mut world| {
+        const LARGE: &str = "delivery.max_payload=5MB";
+        for (log_size, closes) in [("11MB", false), ("100MB", true)] {
+            let author = world.peer().await.join_with(&dtt_core::Ticket::random(), with_options(LARGE)).await;
+            let machine = Machine::new(&mut world);
+            let options = with_options(&format!("{LOG},{LARGE},log.size={log_size}"));
+            let reader = Reader::start(&machine, &author, options).await.takes_no_more().await;
+            author.publish(numbered(0..4, 5_000_000)).await;
+            sleep(seconds(30.0)).await;
+
+            if closes {
+                reader.member.call(|topic| async move { topic.close().await.unwrap() }).await;
+            }
+            reader.takes(0..4, false).await;
+        }
+    });
+}
+
 #[test]
 fn messages_that_were_trimmed_unread_are_reported_before_the_later_ones() {
     simulate(async |mut world| {
@@ -383,6 +404,29 @@ fn a_short_history_does_not_overtake_the_backlog_of_its_author() {
             events
         };
         Reader::start(&machine, &keeper, options).await.run(read).await;
+    });
+}
+
+/// The history alone exceeds what may wait in memory, and the reader begins late. The backlog is in the log, or has yet to be fetched.
+#[test]
+fn a_large_history_does_not_overtake_a_larger_backlog() {
+    simulate(async |mut world| {
+        for is_logged in [true, false] {
+            let keeper = Machine::new(&mut world).found().await;
+            let machine = Machine::new(&mut world);
+            first_run(&machine, &keeper, LOG).await;
+            keeper.publish(numbered(0..130, 100_000)).await;
+            sleep(seconds(10.0)).await;
+            if is_logged {
+                let idle = machine.meet(&keeper).await;
+                sync(&idle).await;
+                idle.exit().await;
+            }
+
+            let reader = Reader::start(&machine, &keeper, with_options("log.path=/log,delivery.history=60")).await;
+            sleep(seconds(3.0)).await;
+            reader.takes(0..130, true).await.takes_no_more().await;
+        }
     });
 }
 
