@@ -42,14 +42,15 @@ impl<T: AddressLookupBuilder> AddressLookupBuilder for BuildLookup<T> {
     }
 }
 
-/// Stands in for the address service on a node with relays of its own. A peer without a known address most likely uses one of them.
+/// Stands in for the address service on a node with relays of its own. A peer without a known relay most likely uses one of them.
+/// Its IP addresses may be out of reach, as in a ticket that it has made before it had a home relay.
 #[derive(Debug)]
 pub(crate) struct AtOwnRelays(pub(crate) Arc<AddressBook>, pub(crate) RelayChoice);
 
 impl AddressLookup for AtOwnRelays {
     fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {
         let Self(book, relays) = self;
-        if !book.addresses(id).is_empty() {
+        if book.addresses(id).iter().any(TransportAddr::is_relay) {
             return None;
         }
         let addresses = relays.own_relays().configs().map(|relay| TransportAddr::Relay(relay.url.clone()));
@@ -98,6 +99,19 @@ mod tests {
             let found: Vec<_> =
                 Lookup(known.clone(), RelayChoice::new(RelayList::from_iter(own))).resolve(id).unwrap().collect().await;
             assert_eq!(found.into_iter().map(|item| item.unwrap().into_endpoint_addr()).collect::<Vec<_>>(), [heard]);
+        }
+    }
+
+    #[test]
+    fn a_peer_is_tried_at_the_own_relays_unless_its_relay_is_known() {
+        let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
+        let direct = EndpointAddr::new(id).with_ip_addr(([192, 0, 2, 1], 4433).into());
+        let relayed = direct.clone().with_relay_url(url(""));
+        for (known, is_tried) in [(EndpointAddr::new(id), true), (direct, true), (relayed, false)] {
+            let book = Arc::new(AddressBook::new());
+            book.add(known);
+            let lookup = AtOwnRelays(book, RelayChoice::new(RelayList::from_iter([url("")])));
+            assert_eq!(lookup.resolve(id).is_some(), is_tried);
         }
     }
 
