@@ -61,6 +61,8 @@ pub(super) struct Judge {
     /// The bytes that the recent polls have counted: received and sent.
     traffic: VecDeque<(Instant, u64, u64)>,
     connected_at: Option<Instant>,
+    /// When the first connection was made after the last queue had ended.
+    trial_at: Option<Instant>,
     overloaded_at: Option<Instant>,
     /// When the last burst began, and when one was last fast.
     burst_at: Option<Instant>,
@@ -102,9 +104,12 @@ impl Judge {
     /// Whether handshakes take turns. One queue is reason enough: by the time of a verdict, a crowd of handshakes would have filled the
     /// link. A later connection that causes no queue shows that there is room for them.
     pub(super) fn is_tight(&self, now: Instant) -> bool {
-        let Some(queued_at) = self.queued_at() else { return self.is_weak() };
-        let shows_room = |at: Instant| at > queued_at + timers::LINK_QUIET_TIME && now >= at + timers::LINK_QUIET_TIME;
-        self.is_weak() || (self.has_had_queue(now) && !self.connected_at.is_some_and(shows_room))
+        let shows_room = |at: Instant| self.follows_queue(at) && now >= at + timers::LINK_QUIET_TIME;
+        self.is_weak() || (self.has_had_queue(now) && !self.trial_at.is_some_and(shows_room))
+    }
+
+    fn follows_queue(&self, at: Instant) -> bool {
+        self.queued_at().is_some_and(|queued_at| at > queued_at + timers::LINK_QUIET_TIME)
     }
 
     fn has_had_queue(&self, now: Instant) -> bool {
@@ -128,6 +133,10 @@ impl Judge {
 
     pub(super) fn note_connection(&mut self, now: Instant) {
         self.connected_at = Some(now);
+        // If each connection began a new trial, a fast keeper would admit a crowd one by one.
+        if !self.trial_at.is_some_and(|at| self.follows_queue(at)) {
+            self.trial_at = Some(now);
+        }
     }
 
     /// Returns whether the link may be weak. A handshake's two full packets take 300 ms at 8 kB/s, but distance can cost as much. Waiting

@@ -152,6 +152,21 @@ fn round_trips_that_equal_the_first_one_show_that_the_peer_is_only_far() {
 }
 
 #[test]
+fn one_connection_without_a_queue_ends_the_turns_until_the_next_queue() {
+    let mut polls = Polls::new();
+    for _ in 0..2 {
+        polls.run(3, &[500], 1000, false);
+        polls.run(20, &[80], 0, false);
+        polls.judge.note_connection(polls.now);
+        assert!(polls.judge.is_tight(polls.now + ms(999)));
+
+        polls.run(4, &[80], 0, false);
+        polls.judge.note_connection(polls.now);
+        assert!(!polls.judge.is_tight(polls.now));
+    }
+}
+
+#[test]
 fn a_recovery_is_reported_once_even_if_no_poll_has_seen_the_weakness() {
     let mut polls = Polls::new();
     polls.judge.note_first_handshake(polls.now, peer(0), ms(400));
