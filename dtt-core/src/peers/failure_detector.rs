@@ -14,6 +14,7 @@
 //!
 //! A queue can also fill before any round trip has shown it, and the peer is then suspected by mistake. The topics recover from that, but a
 //! request cannot be repeated. So a peer with an open request counts as dead only when nothing at all has come from it for a while.
+//! That time does not run while this node's own link is full. The queue may then drop one connection's few packets again and again.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -261,11 +262,14 @@ impl Detector {
     }
 
     /// Until when each suspected peer may only be slow. Over a path that works in one direction, its packets would arrive forever.
-    fn request_deadlines(&self) -> impl Iterator<Item = (&EndpointId, Instant)> {
-        self.peers.iter().filter_map(|(id, peer)| {
+    /// `full_at` is when this node's own link last had a queue.
+    fn request_deadlines(&self, full_at: Option<Instant>) -> impl Iterator<Item = (&EndpointId, Instant)> {
+        let by_own_link = full_at.map(|at| at + timers::REQUEST_DEAD_AFTER);
+        self.peers.iter().filter_map(move |(id, peer)| {
             let latest = peer.suspicion?.since + timers::GIVE_UP_AFTER;
             let silent_since = peer.since.max(peer.heard_at)?;
-            Some((id, latest.min(silent_since + timers::REQUEST_DEAD_AFTER)))
+            let by_silence = latest.min(silent_since + timers::REQUEST_DEAD_AFTER);
+            Some((id, by_own_link.map_or(by_silence, |it| it.max(by_silence))))
         })
     }
 
@@ -379,7 +383,7 @@ async fn detect(
                 connection.send_datagram(Bytes::new());
             }
 
-            for (peer, deadline) in detector.request_deadlines() {
+            for (peer, deadline) in detector.request_deadlines(peers.own_link().queued_at()) {
                 peers.spare_requests(peer, deadline);
             }
             for verdict in verdicts {
@@ -562,9 +566,11 @@ mod tests {
     }
 
     #[test]
-    fn a_request_outlasts_five_silent_seconds_but_not_a_path_that_works_in_one_direction() {
+    fn a_request_outlasts_five_silent_seconds_and_a_full_link_but_not_a_one_way_path() {
         // Peer 2 acknowledges nothing, and is suspected at 1.75 s.
-        for (heard_until, expected) in [(0, 5250), (3000, 8000), (60_000, 9750)] {
+        let cases =
+            [(0, None, 5250), (3000, None, 8000), (60_000, None, 9750), (3000, Some(0), 8000), (0, Some(9000), 14_000)];
+        for (heard_until, full_at, expected) in cases {
             let (mut detector, began) = (Detector::default(), Instant::now());
             for round in 0..40 {
                 let answering = Counts { acks: round, sent: round, round_trip: ROUND_TRIP, ..Counts::default() };
@@ -572,7 +578,8 @@ mod tests {
                 let now = began + timers::DETECTOR_POLL_INTERVAL * round as u32;
                 detector.poll(&[(peer(1), answering), (peer(2), silent)].into(), now);
             }
-            let deadlines: Vec<_> = detector.request_deadlines().collect();
+            let full_at = full_at.map(|at| began + Duration::from_millis(at));
+            let deadlines: Vec<_> = detector.request_deadlines(full_at).collect();
             assert_eq!(deadlines, [(&peer(2), began + Duration::from_millis(expected))]);
         }
     }

@@ -278,11 +278,9 @@ impl Peers {
         });
     }
 
-    /// Puts off the time at which a suspected peer counts as dead, if a request to or from that peer would be lost with its connection.
+    /// Puts off the time at which a suspected peer counts as dead, whenever a request to or from that peer would be lost with its connection.
     pub(super) fn spare_requests(&self, peer: &EndpointId, until: Instant) {
-        if self.usage().has_unrepeatable(peer) {
-            self.with(peer, |entry| entry.spared_until = Some(until));
-        }
+        self.with(peer, |entry| entry.spared_until = Some(until));
     }
 
     pub(super) fn note_refused_tunnel(&self, target: &EndpointId) {
@@ -306,7 +304,8 @@ impl Peers {
 
     /// Whether a peer has been suspected for long enough to count as dead.
     pub(crate) fn is_gone(&self, peer: &EndpointId) -> bool {
-        self.with(peer, |entry| entry.gone_at()).flatten().is_some_and(|at| at <= Instant::now())
+        let has_request = self.usage().has_unrepeatable(peer);
+        self.with(peer, |entry| entry.gone_at(has_request)).flatten().is_some_and(|at| at <= Instant::now())
     }
 
     /// Waits until [`Peers::is_gone`], and probes the peer meanwhile. Otherwise a killed one would be noticed only when its
@@ -327,7 +326,7 @@ impl Peers {
 
     /// Like [`Peers::gone`], without probes. An idle connection then carries nothing.
     pub(crate) async fn declared_gone(&self, peer: EndpointId) {
-        let is_gone = |entry: &mut Entry| match entry.gone_at() {
+        let is_gone = |entry: &mut Entry| match entry.gone_at(self.usage().has_unrepeatable(&peer)) {
             Some(at) if at <= Instant::now() => Break(()),
             at => Continue(at),
         };

@@ -40,7 +40,7 @@ pub(crate) struct Entry {
     pub(crate) connections: Vec<Established>,
     /// Since when the failure detector has suspected the peer.
     pub(super) suspected_since: Option<Instant>,
-    /// Until when an open request keeps the suspected peer from counting as dead.
+    /// Until when the suspected peer may only be slow. That counts while a request is open.
     pub(super) spared_until: Option<Instant>,
     /// When a connection last timed out, or ended while the peer was suspected.
     pub(super) lost_at: Option<Instant>,
@@ -76,9 +76,9 @@ impl Entry {
     }
 
     /// When the peer counts as dead, unless it responds first.
-    pub(super) fn gone_at(&self) -> Option<Instant> {
+    pub(super) fn gone_at(&self, has_request: bool) -> Option<Instant> {
         let usual = self.suspected_since? + timers::DEAD_AFTER;
-        Some(usual).max(self.spared_until)
+        Some(usual).max(self.spared_until.filter(|_| has_request))
     }
 
     /// Whether the peer has stopped responding without closing: it was killed, or is cut off.

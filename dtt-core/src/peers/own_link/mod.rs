@@ -74,6 +74,11 @@ impl OwnLink {
         self.lock().judge.is_weak()
     }
 
+    /// When a poll last showed a queue that may be on this link.
+    pub(super) fn queued_at(&self) -> Option<Instant> {
+        self.lock().judge.queued_at()
+    }
+
     /// Whether handshakes take turns at present.
     pub(crate) fn is_tight(&self) -> bool {
         self.lock().is_tight()

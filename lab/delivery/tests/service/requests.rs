@@ -392,6 +392,24 @@ async fn strangers(world: &mut crate::world::World) -> (Vec<Member>, Member, Mem
     (members, other, last, began)
 }
 
+/// The caller first checks its idle connection. That check can end just before the suspected member would count as dead.
+#[test]
+fn a_request_that_is_sent_at_the_end_of_a_pause_is_answered() {
+    simulate(async |mut world| {
+        let (_members, caller, handler, _) = strangers(&mut world).await;
+        handler.echo(seconds(0.5));
+        for step in 0..30 {
+            caller.ask(handler.id(), vec![]).await.unwrap();
+            sleep(seconds(4.1)).await;
+            handler.peer.process.set_status(Status::Stopped);
+            let answer = caller.ask(handler.id(), vec![]);
+            sleep(seconds(3.2 + 0.05 * f64::from(step))).await;
+            handler.peer.process.set_status(Status::Running);
+            answer.await.unwrap();
+        }
+    });
+}
+
 #[test]
 fn a_slow_handler_keeps_the_connection_to_a_member_that_is_no_neighbor() {
     simulate(async |mut world| {
