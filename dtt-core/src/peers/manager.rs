@@ -333,6 +333,15 @@ impl Peers {
         self.until(peer, is_gone).await;
     }
 
+    /// Waits until a peer would count as dead but for an open request. Its connection stays open for that request, and for nothing else.
+    pub(super) async fn only_spared(self, peer: EndpointId) {
+        let is_spared = |entry: &mut Entry| match entry.gone_at(false) {
+            Some(at) if at <= Instant::now() && self.usage().has_unrepeatable(&peer) => Break(()),
+            at => Continue(at.filter(|at| *at > Instant::now())),
+        };
+        self.until(peer, is_spared).await;
+    }
+
     /// The open connections, by peer.
     pub(crate) fn established(&self) -> HashMap<EndpointId, Vec<Connection>> {
         let table = self.table();

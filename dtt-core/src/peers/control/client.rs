@@ -1,6 +1,7 @@
 //! The calling side of control requests.
 
 use std::{
+    io,
     pin::Pin,
     sync::{Arc, Mutex},
     task::{Context, Poll},
@@ -9,7 +10,8 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{
-    Stream, StreamExt, TryStreamExt, future,
+    FutureExt, Stream, StreamExt, TryStreamExt,
+    future::{self, BoxFuture},
     stream::{self, BoxStream, Fuse},
 };
 use iroh::EndpointId;
@@ -130,6 +132,7 @@ impl Control {
             follow_ups: follow_ups.fuse(),
             count: 0,
             received,
+            only_spared: self.peers.clone().only_spared(peer).boxed(),
             _open_stream: self.peers.usage().stream(&established.connection),
         };
         Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
@@ -179,7 +182,7 @@ impl Response {
     pub(crate) async fn frames_unless_lost(mut self) -> Option<BoxStream<'static, Bytes>> {
         match self.0.next().await {
             Some(Ok(first)) => Some(stream::iter([first]).chain(self.frames()).boxed()),
-            Some(Err(StreamError::Read(error))) if error.kind() == std::io::ErrorKind::NotConnected => None,
+            Some(Err(StreamError::Read(error))) if error.kind() == io::ErrorKind::NotConnected => None,
             Some(Err(_)) | None => Some(stream::empty().boxed()),
         }
     }
@@ -203,6 +206,8 @@ struct Exchange {
     follow_ups: Fuse<BoxStream<'static, ()>>,
     count: usize,
     received: Vec<Arc<Counter>>,
+    /// A control request can be repeated with another peer. So it fails as if the connection had ended, although that stays open.
+    only_spared: BoxFuture<'static, ()>,
     _open_stream: OpenStream,
 }
 
@@ -216,7 +221,12 @@ impl Exchange {
                     counter.add(bytes);
                 }
             };
-            let next = future::poll_fn(|cx| poll_frame(&mut self.frames, count, cx));
+            let next = future::poll_fn(|cx| match poll_frame(&mut self.frames, count, cx) {
+                Poll::Pending => {
+                    self.only_spared.poll_unpin(cx).map(|()| Some(Err(io::ErrorKind::NotConnected.into())))
+                }
+                frame => frame,
+            });
             tokio::select! {
                 frame = timeout_at(deadline, next) => {
                     let before = std::mem::replace(&mut buffered, self.frames.read_buffer().len());

@@ -253,6 +253,36 @@ fn a_request_outlasts_a_deep_queue_that_fills_at_once() {
     });
 }
 
+/// The connection to the dead keeper stays open for the request, since the phone's link is full. No other call may wait for that.
+#[test]
+fn an_open_request_to_a_dead_keeper_delays_no_lookup() {
+    simulate(async |mut world| {
+        let mut took = Vec::new();
+        for has_request in [false, true] {
+            let mut team = Team::new(&mut world, 1, 32_000, 0.5).await;
+            let second_keeper = Machine::new(&mut world).meet(&team.others[1]).await;
+            team.others.push(second_keeper);
+            sleep(seconds(30.0)).await;
+            team.others[0].echo(seconds(100.0));
+            team.others[1].echo(seconds(0.0));
+
+            let ask = |peer, size| {
+                team.phone.call(move |it| async move { it.request(peer, vec![7; size], seconds(99.0)).await })
+            };
+            let _upload = ask(team.others[1].id(), 1_000_000);
+            let _open = has_request.then(|| ask(team.others[0].id(), 1));
+            sleep(seconds(3.0)).await;
+            team.others[0].kill();
+
+            let lookup = team.phone.call(|topic| async move { topic.values("#", seconds(60.0)).await.unwrap() });
+            took.push(millis(lookup).await);
+            team.end();
+        }
+        println!("{took:?}");
+        assert_within(took[1], 0..took[0] + 1000);
+    });
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Interruption {
     Outage,
