@@ -279,8 +279,8 @@ impl Peers {
     }
 
     /// Puts off the time at which a suspected peer counts as dead, whenever a request to or from that peer would be lost with its connection.
-    pub(super) fn spare_requests(&self, peer: &EndpointId, until: Instant) {
-        self.with(peer, |entry| entry.spared_until = Some(until));
+    pub(super) fn set_request_grace(&self, peer: &EndpointId, until: Instant) {
+        self.with(peer, |entry| entry.request_grace_until = Some(until));
     }
 
     pub(super) fn note_refused_tunnel(&self, target: &EndpointId) {
@@ -334,12 +334,12 @@ impl Peers {
     }
 
     /// Waits until a peer would count as dead but for an open request. Its connection stays open for that request, and for nothing else.
-    pub(super) async fn only_spared(self, peer: EndpointId) {
-        let is_spared = |entry: &mut Entry| match entry.gone_at(false) {
+    pub(super) async fn dead_but_for_requests(self, peer: EndpointId) {
+        let is_in_grace = |entry: &mut Entry| match entry.gone_at(false) {
             Some(at) if at <= Instant::now() && self.usage().has_unrepeatable(&peer) => Break(()),
             at => Continue(at.filter(|at| *at > Instant::now())),
         };
-        self.until(peer, is_spared).await;
+        self.until(peer, is_in_grace).await;
     }
 
     /// The open connections, by peer.

@@ -41,7 +41,7 @@ pub(crate) struct Entry {
     /// Since when the failure detector has suspected the peer.
     pub(super) suspected_since: Option<Instant>,
     /// Until when the suspected peer may only be slow. That counts while a request is open.
-    pub(super) spared_until: Option<Instant>,
+    pub(super) request_grace_until: Option<Instant>,
     /// When a connection last timed out, or ended while the peer was suspected.
     pub(super) lost_at: Option<Instant>,
     /// When the peer last refused to be the target of a tunnel through this node.
@@ -78,7 +78,7 @@ impl Entry {
     /// When the peer counts as dead, unless it responds first.
     pub(super) fn gone_at(&self, has_request: bool) -> Option<Instant> {
         let usual = self.suspected_since? + timers::DEAD_AFTER;
-        Some(usual).max(self.spared_until.filter(|_| has_request))
+        Some(usual).max(self.request_grace_until.filter(|_| has_request))
     }
 
     /// Whether the peer has stopped responding without closing: it was killed, or is cut off.

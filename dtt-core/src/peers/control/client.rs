@@ -132,7 +132,7 @@ impl Control {
             follow_ups: follow_ups.fuse(),
             count: 0,
             received,
-            only_spared: self.peers.clone().only_spared(peer).boxed(),
+            dead_but_for_requests: self.peers.clone().dead_but_for_requests(peer).boxed(),
             _open_stream: self.peers.usage().stream(&established.connection),
         };
         Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
@@ -207,7 +207,7 @@ struct Exchange {
     count: usize,
     received: Vec<Arc<Counter>>,
     /// A control request can be repeated with another peer. So it fails as if the connection had ended, although that stays open.
-    only_spared: BoxFuture<'static, ()>,
+    dead_but_for_requests: BoxFuture<'static, ()>,
     _open_stream: OpenStream,
 }
 
@@ -223,7 +223,7 @@ impl Exchange {
             };
             let next = future::poll_fn(|cx| match poll_frame(&mut self.frames, count, cx) {
                 Poll::Pending => {
-                    self.only_spared.poll_unpin(cx).map(|()| Some(Err(io::ErrorKind::NotConnected.into())))
+                    self.dead_but_for_requests.poll_unpin(cx).map(|()| Some(Err(io::ErrorKind::NotConnected.into())))
                 }
                 frame => frame,
             });
