@@ -1,10 +1,6 @@
 //! Runs calls on the library's own threads until they are done or cancelled.
 
-use std::{
-    future::poll_fn,
-    sync::{Arc, Mutex},
-    task::{Context, Poll, Waker},
-};
+use std::sync::{Arc, Mutex};
 
 use dtt_core::{CancellationToken, Closing};
 use dtt_embed::{Owned, Unpoisoned, closing::CALLBACK_LIMIT, exit, in_foreign_executor, log, runtime};
@@ -51,27 +47,6 @@ where
         Ok(Some(result)) => Ok(result?),
         Ok(None) => Err(RawError::Cancelled),
         Err(error) => Err(RawError::internal(format!("a call failed: {error}"))),
-    }
-}
-
-/// Like [`run`], for a short call that is mostly done at once. The call begins on the caller's thread, since the way to another thread
-/// and back costs more than the call itself. It moves to the library's threads only if it has to wait.
-pub(super) async fn begin_here<T: Send + 'static>(
-    cancel: Option<Arc<RawCancel>>,
-    call: impl Future<Output = dtt_core::Result<T>> + Send + 'static,
-) -> Outcome<T> {
-    if cancel.as_ref().is_some_and(|cancel| cancel.token.is_cancelled()) {
-        return Err(RawError::Cancelled);
-    }
-
-    let mut call = Box::pin(call);
-    let begin = poll_fn(|_| {
-        let Some(_context) = runtime::context() else { return Poll::Ready(Poll::Pending) };
-        Poll::Ready(call.as_mut().poll(&mut Context::from_waker(Waker::noop())))
-    });
-    match in_foreign_executor(begin).await {
-        Poll::Ready(result) => Ok(result?),
-        Poll::Pending => run(cancel, call).await,
     }
 }
 

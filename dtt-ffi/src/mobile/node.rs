@@ -319,7 +319,7 @@ impl RawNode {
         let topic = match run(cancel, join).await {
             // Either layer may notice first that the node is closing.
             Err(RawError::Failed { kind: ErrorKind::Gossip, .. }) if self.is_closed() => return Err(closed()),
-            joined => Arc::new(RawTopic::new(joined?, log.is_some())),
+            joined => Arc::new(RawTopic::new(joined?)),
         };
         if self.keep(&topic, log) {
             return Ok(topic);

@@ -6,7 +6,7 @@ use dtt_core::{Protocol, Topic};
 use dtt_embed::{Unpoisoned, closing, request_any_options, runtime};
 
 use super::{
-    call::{Held, Outcome, RawCancel, begin_here, close_in_background, finish_closing, run, run_always},
+    call::{Held, Outcome, RawCancel, close_in_background, finish_closing, run, run_always},
     choices::ProtocolVersion,
     error::RawError,
     event::{MessageId, TopicState},
@@ -26,7 +26,6 @@ pub struct RawTopic {
     id: TopicId,
     protocol: ProtocolVersion,
     max_message_size: u32,
-    has_log: bool,
     pub(super) topic: Held<Topic>,
     /// Its statistics when it was closed.
     last_stats: Mutex<Option<TopicStats>>,
@@ -54,12 +53,14 @@ impl RawTopic {
 
     /// Sends a message to the whole swarm.
     pub async fn broadcast(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        self.send(cancel, |topic| async move { topic.broadcast(content).await }).await
+        let topic = self.topic.get()?;
+        run(cancel, topic.send_in_order(|topic| async move { topic.broadcast(content).await })).await
     }
 
     /// Sends a message to the whole swarm, and returns its id.
     pub async fn post(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome<MessageId> {
-        Ok(self.send(cancel, |topic| async move { topic.post(content).await }).await?.into())
+        let topic = self.topic.get()?;
+        Ok(run(cancel, topic.send_in_order(|topic| async move { topic.post(content).await })).await?.into())
     }
 
     /// Waits until so many other members have stored a message of this node, but no longer than the limit.
@@ -87,7 +88,8 @@ impl RawTopic {
 
     /// Sends a message to the direct neighbors only.
     pub async fn broadcast_neighbors(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        self.send(cancel, |topic| async move { topic.broadcast_neighbors(content).await }).await
+        let topic = self.topic.get()?;
+        run(cancel, topic.send_in_order(|topic| async move { topic.broadcast_neighbors(content).await })).await
     }
 
     /// Asks one member, and waits for the answer of its program, but no longer than the limit.
@@ -274,7 +276,7 @@ impl RawTopic {
 }
 
 impl RawTopic {
-    pub(super) fn new(topic: Topic, has_log: bool) -> Self {
+    pub(super) fn new(topic: Topic) -> Self {
         Self {
             id: topic.id().into(),
             protocol: match topic.protocol() {
@@ -282,22 +284,11 @@ impl RawTopic {
                 Protocol::V2 => ProtocolVersion::V2,
             },
             max_message_size: u32::try_from(topic.max_message_size()).unwrap_or(u32::MAX),
-            has_log,
             topic: Held::new("the topic", topic),
             last_stats: Mutex::default(),
             turn: Default::default(),
             queues: Mutex::default(),
         }
-    }
-
-    /// Sends a message after all earlier ones. With a log, sending writes to a file, which an app's main thread must not do.
-    async fn send<T: Send + 'static, F: Future<Output = dtt_core::Result<T>> + Send + 'static>(
-        &self,
-        cancel: Option<Arc<RawCancel>>,
-        send: impl FnOnce(Topic) -> F + 'static,
-    ) -> Outcome<T> {
-        let call = self.topic.get()?.send_in_order(send);
-        if self.has_log { run(cancel, call).await } else { begin_here(cancel, call).await }
     }
 
     /// Closes the topic and releases everything of it. Events in its queues can still be taken.
