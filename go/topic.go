@@ -21,12 +21,11 @@ type Topic struct {
 	node   *Node
 	handle *handle[*C.dtt_topic_t]
 	loop   *loopQueue
-	writes *writeOrder
 }
 
 func (n *Node) newTopic(pointer *C.dtt_topic_t) (*Topic, error) {
 	handle := newHandle(pointer, func(topic *C.dtt_topic_t) { C.dtt_topic_free(topic) })
-	topic := &Topic{node: n, handle: handle, loop: new(loopQueue), writes: newWriteOrder()}
+	topic := &Topic{node: n, handle: handle, loop: new(loopQueue)}
 	err := topic.do(func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_id(t, data(topic.id[:]), err)
 	})

@@ -100,6 +100,20 @@ func (t *Topic) Delete(ctx context.Context, key string, options ...WriteOption) 
 	})
 }
 
+func (t *Topic) write(ctx context.Context, key string, options []WriteOption, call func(*C.dtt_topic_t, C.int32_t, C.uint64_t, why) status) error {
+	if err := checkText("key", key); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	chosen := writing{stores: C.DTT_NO_STORES}
+	for _, option := range options {
+		option(&chosen)
+	}
+	return t.waitWithLimit(ctx, func(t *C.dtt_topic_t, limit C.uint64_t, err why) status { return call(t, chosen.stores, limit, err) })
+}
+
 // Get returns the value that this node has for a key now, or nil. It asks no other member.
 func (t *Topic) Get(key string) (*Value, error) {
 	if err := checkText("key", key); err != nil {

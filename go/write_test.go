@@ -27,48 +27,18 @@ func beginSet(ctx context.Context, topic *dtt.Topic, key, content string) <-chan
 	return result
 }
 
-// untilGoroutinesIn waits until the stacks of all goroutines name these functions so many times.
-func untilGoroutinesIn(t *testing.T, count int, functions ...string) {
+// untilGoroutinesIn waits until the stacks of all goroutines name this function so many times.
+func untilGoroutinesIn(t *testing.T, count int, function string) {
 	t.Helper()
 	ctx := limit(t)
 	buffer := make([]byte, 1<<20)
 	for {
 		stacks := buffer[:runtime.Stack(buffer, true)]
-		found := 0
-		for _, function := range functions {
-			found += bytes.Count(stacks, []byte(function+"("))
-		}
-		if found >= count {
+		if bytes.Count(stacks, []byte(function+"(")) >= count {
 			return
 		}
 		ok(t, ctx.Err())
 		time.Sleep(50 * time.Microsecond)
-	}
-}
-
-// A write that waits for a callback makes over a dozen calls of C. Counting them needs no clock.
-func TestAWriteThatIsDoneAtOnceNeedsNoCallback(t *testing.T) {
-	const writes = 100
-	_, topic := loneWriter(t)
-	ctx := limit(t)
-
-	before := runtime.NumCgoCall()
-	for number := range writes {
-		key := fmt.Sprint("key/", number)
-		ok(t, topic.Set(ctx, key, []byte("content")))
-		if number%2 == 0 {
-			ok(t, topic.Delete(ctx, key))
-		}
-	}
-	// The margin is for the garbage collector, which may free the handles of earlier tests.
-	if calls := runtime.NumCgoCall() - before; calls > 4*writes {
-		t.Fatalf("%d calls of C", calls)
-	}
-
-	values, err := topic.LocalValues("#")
-	ok(t, err)
-	if len(values) != writes/2 {
-		t.Fatalf("%d values", len(values))
 	}
 }
 
@@ -96,14 +66,13 @@ func TestAWriteThatWaitsEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// The second write usually begins during the first one's first attempt, which gives up its place in the library's queue.
 func TestWritesThatWaitKeepTheirOrder(t *testing.T) {
 	node, topic := loneWriter(t)
 	for round := range 20 {
 		key := fmt.Sprint("key/", round)
 		ok(t, node.Suspend())
 		first := beginSet(limit(t), topic, key, "first")
-		untilGoroutinesIn(t, 1, "_Cfunc_dtt_topic_set", "dtt.wait")
+		untilGoroutinesIn(t, 1, "dtt.wait")
 		second := beginSet(limit(t), topic, key, "second")
 		untilGoroutinesIn(t, 2, "dtt.wait")
 
@@ -118,7 +87,6 @@ func TestWritesThatWaitKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// Closing comes during the first attempt or the second one, with other writes behind it.
 func TestClosingEndsWritesThatWait(t *testing.T) {
 	for _, closes := range []string{"topic", "node"} {
 		node, topic := loneWriter(t)
@@ -127,7 +95,7 @@ func TestClosingEndsWritesThatWait(t *testing.T) {
 		for range 8 {
 			results = append(results, beginSet(limit(t), topic, "key", "content"))
 		}
-		untilGoroutinesIn(t, 1, "_Cfunc_dtt_topic_set", "dtt.wait")
+		untilGoroutinesIn(t, 1, "dtt.wait")
 
 		if closes == "topic" {
 			ok(t, topic.Close())
