@@ -52,6 +52,14 @@ type Subscription struct {
 	turn chan struct{}
 	// Whether it began after the last commit of [WithLogReader].
 	isNamedReader bool
+	// The next message is the one after this cursor. Only the loops over [Topic.Events] use it, one at a time.
+	cursor optionalCursor
+}
+
+// optionalCursor tells the cursor 0, which is the start of the log, from no cursor.
+type optionalCursor struct {
+	value uint64
+	isSet bool
 }
 
 // Events returns the topic's events, for a loop. The loop ends when the topic is closed and everything has been received. If the
@@ -74,16 +82,26 @@ func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 			return
 		}
 		defer release()
-		subscription.Events(ctx)(yield)
+
+		for event, err := range subscription.Events(ctx) {
+			if message, isMessage := event.(Received); isMessage && message.Cursor != 0 {
+				subscription.cursor = optionalCursor{message.Cursor, true}
+			}
+			if !yield(event, err) {
+				return
+			}
+		}
 	}
 }
 
 // loopQueue is the subscription that the loops over [Topic.Events] pass on to each other.
 type loopQueue struct {
 	lock sync.Mutex
-	// It is nil before the first loop, and with [WithLogReader].
+	// It is nil before the first loop.
 	subscription      *Subscription
 	isTaken, isClosed bool
+	// The cursor of the last finished [Topic.Commit].
+	lastCommit optionalCursor
 }
 
 // take returns the subscription for a loop, and what the loop calls at its end.
@@ -94,19 +112,27 @@ func (q *loopQueue) take(subscribe func() (*Subscription, error)) (_ *Subscripti
 		independent, err := subscribe()
 		return independent, func() { independent.Close() }, err
 	}
+
+	// The last loop's body may have failed for a message. If this loop went on behind that message, its first commit would cover it.
+	if last := q.subscription; last != nil && last.isNamedReader && last.cursor != q.lastCommit {
+		last.Close()
+		q.subscription = nil
+	}
+
 	if q.subscription == nil {
 		first, err := subscribe()
 		if err != nil {
 			return nil, nil, err
 		}
-		// The loop's body may fail for an event. If the next loop went on behind that event, its first commit would cover it.
-		if first.isNamedReader {
-			return first, func() { first.Close() }, nil
-		}
+		first.cursor = q.lastCommit
 		q.subscription = first
 	}
 	q.isTaken = true
 	return q.subscription, func() { q.change(func() { q.isTaken = false }) }, nil
+}
+
+func (q *loopQueue) noteCommit(cursor uint64) {
+	q.change(func() { q.lastCommit = optionalCursor{cursor, true} })
 }
 
 // close frees the subscription, once no loop has it.
@@ -183,7 +209,7 @@ func (t *Topic) subscribe(take func(*C.dtt_topic_t, **C.dtt_events_t, why) statu
 	}
 	free := func(events *C.dtt_events_t) { C.dtt_events_free(events) }
 	isNamedReader := bool(C.dtt_events_is_named_reader(events))
-	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1), isNamedReader}, nil
+	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1), isNamedReader, optionalCursor{}}, nil
 }
 
 // eventsOf returns a loop that takes a queue of its own, and closes it at its end.

@@ -17,6 +17,8 @@ export interface Position {
   markHandled?: (count: number) => void;
   /** Set with `log.reader`. It gives a new queue that begins after the last commit, unless the topic is closed. */
   afterLastCommit?: () => Queue | undefined;
+  /** Set with `log.reader`. It gives the cursor of the topic's last finished commit. */
+  lastCommit?: () => string | undefined;
 }
 
 /**
@@ -42,6 +44,8 @@ export class Events<T extends Event | Value = Event> implements AsyncIterableIte
   #marked = 0;
   /** Whether a loop was left since the program last asked for an event. */
   #wasLeft = false;
+  /** The queue's next message is the one after this cursor. */
+  #cursor: string | undefined;
 
   /** @internal */
   constructor(queue: Queue | Watch, signal?: AbortSignal, finite = false, position: Position = {}) {
@@ -49,6 +53,7 @@ export class Events<T extends Event | Value = Event> implements AsyncIterableIte
     this.#signal = signal;
     this.#isFinite = finite;
     this.#position = position;
+    this.#cursor = position.lastCommit?.();
   }
 
   /**
@@ -80,6 +85,7 @@ export class Events<T extends Event | Value = Event> implements AsyncIterableIte
     const value = this.#taken.pop();
     if (value === undefined) return { done: true, value };
     this.#given++;
+    if (this.#position.lastCommit && 'cursor' in value) this.#cursor = value.cursor ?? this.#cursor;
     return { done: false, value };
   }
 
@@ -116,8 +122,13 @@ export class Events<T extends Event | Value = Event> implements AsyncIterableIte
 
   /** The last event's handler may have failed. If the subscriber simply went on, the next commit would cover that event. */
   #rewind(): void {
+    const lastCommit = this.#position.lastCommit?.();
+    // A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
+    if (this.#cursor === lastCommit) return;
+
     const queue = this.#position.afterLastCommit?.();
     if (!queue) return;
+    this.#cursor = lastCommit;
     // This wakes the readers that wait, which then find the new queue.
     this.#queue.close();
     this.#queue = queue;

@@ -100,6 +100,25 @@ test('a loop over a queue of log.reader begins after the last commit', async () 
   assert.equal((await events.next()).done, true);
 });
 
+test('a loop over a queue of log.reader goes on if its last message is committed', async () => {
+  const topic = await namedReader(await start(), 'goes on');
+  const texts: string[] = [];
+  // Each new subscriber begins with the topic's state, so loops that went back would never get further.
+  for (let loops = 0; loops < 50 && texts.length < 3; loops++) {
+    for await (const event of topic) {
+      if (event.type === 'received') {
+        texts.push(String(event.content));
+        await topic.commit(event.cursor);
+      }
+      break;
+    }
+  }
+  assert.deepEqual(texts, ['0', '1', '2']);
+
+  await topic.commit('0');
+  assert.equal(await nextText(topic), '0');
+});
+
 test('commits are saved in the order of their calls', async () => {
   const topic = await namedReader(await start(), 'order');
   const cursors = (await topic.storedBefore()).flatMap((entry) => (entry.type === 'received' ? [entry.cursor] : []));

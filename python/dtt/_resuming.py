@@ -11,6 +11,7 @@ from typing import Any
 
 from dtt import _dtt, _wait
 from dtt._checks import Duration
+from dtt._dtt import Received
 from dtt._errors import ClosedError
 from dtt._events import Event, Events
 
@@ -133,7 +134,7 @@ class LoggedEvents(Events):
         self._note_asking()
         event = super().get_nowait()
         if event is not None:
-            self._note_given(None)
+            self._note_given(event, None)
         return event
 
     def __repr__(self) -> str:
@@ -146,19 +147,19 @@ class LoggedEvents(Events):
     def _next_for(self, run: _Run | None) -> Event:
         self._note_asking()
         event = super().__next__()
-        self._note_given(run)
+        self._note_given(event, run)
         return event
 
     async def _anext_for(self, run: _Run | None) -> Event:
         self._note_asking()
         event = await super().__anext__()
-        self._note_given(run)
+        self._note_given(event, run)
         return event
 
     def _note_asking(self) -> None:
         raise NotImplementedError
 
-    def _note_given(self, run: _Run | None) -> None:
+    def _note_given(self, event: Event, run: _Run | None) -> None:
         raise NotImplementedError
 
 
@@ -178,22 +179,43 @@ class ResumingEvents(LoggedEvents):
     def _note_asking(self) -> None:
         self._position.mark()
 
-    def _note_given(self, run: _Run | None) -> None:
+    def _note_given(self, event: Event, run: _Run | None) -> None:
         self._position.give(run)
+
+
+class LastCommit:
+    """The cursor of a topic's last finished commit. It is an object of its own, so that no queue keeps the handle alive."""
+
+    __slots__ = ("cursor",)
+
+    def __init__(self) -> None:
+        self.cursor: int | None = None
+
+    def note(self, cursor: int | None) -> None:
+        """A commit has finished. That of None has saved nothing."""
+        if cursor is not None:
+            self.cursor = cursor
 
 
 class NamedReaderEvents(LoggedEvents):
     """A subscriber of ``log.reader``. If it simply went on after a failed handler, the next commit would cover the
     failed message."""
 
-    __slots__ = ("_has_given", "_holder", "_subscribe")
+    __slots__ = ("_cursor", "_holder", "_last_commit", "_subscribe")
 
     def __init__(
-        self, queue: _dtt.Queue, timeout: Duration | None, keep: object, subscribe: Callable[[], _dtt.Queue]
+        self,
+        queue: _dtt.Queue,
+        timeout: Duration | None,
+        keep: object,
+        subscribe: Callable[[], _dtt.Queue],
+        last_commit: LastCommit,
     ) -> None:
         super().__init__(queue, timeout, keep)
         self._subscribe: Callable[[], _dtt.Queue] | None = subscribe
-        self._has_given = False
+        self._last_commit = last_commit
+        #: The queue's next message is the one after this cursor.
+        self._cursor = last_commit.cursor
         #: The loop that has got the last event, until the program asks for the next one.
         self._holder: _Run | None = None
 
@@ -203,8 +225,7 @@ class NamedReaderEvents(LoggedEvents):
         super().close()
 
     def _loop_over_topic(self, topic: object) -> Loop:
-        if self._has_given:
-            self._rewind()
+        self._rewind()
         return Loop(self, topic)
 
     def _note_asking(self) -> None:
@@ -213,20 +234,25 @@ class NamedReaderEvents(LoggedEvents):
         if holder is not None and holder.end.has_failed():
             self._rewind()
 
-    def _note_given(self, run: _Run | None) -> None:
-        self._has_given = True
+    def _note_given(self, event: Event, run: _Run | None) -> None:
+        if isinstance(event, Received) and event.cursor is not None:
+            self._cursor = event.cursor
         self._holder = run
 
     def _rewind(self) -> None:
         """Goes on after the last commit. A closed topic takes no commit, so its queue may stay as it is."""
+        # A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
+        if self._cursor == self._last_commit.cursor:
+            return
+
         _dtt.check_fork()
         with self._filling, contextlib.suppress(ClosedError):
             if self._ended or self._subscribe is None:
                 return
             former = self._queue
+            self._cursor = self._last_commit.cursor
             self._queue = self._subscribe()
             self._buffer.clear()
-            self._has_given = False
             self._holder = None
             # This wakes the readers that wait, which then find the new queue.
             former.close()

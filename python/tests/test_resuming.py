@@ -205,6 +205,28 @@ def test_a_named_readers_loop_begins_again_after_the_last_commit(program: Progra
         assert take(events, 1) == [b"4" if has_own_queue else b"2"]
 
 
+def test_a_named_readers_loop_goes_on_if_its_last_message_is_committed(program: Program) -> None:
+    def take_one(topic: blocking.Topic) -> dtt.Event:
+        for event in topic:
+            if isinstance(event, dtt.Received):
+                topic.commit(event.cursor)
+            return event
+        raise AssertionError("the topic has ended")
+
+    with program.run(READER) as topic:
+        messages = []
+        # Each new subscriber begins with the topic's state, so loops that went back would never get further.
+        for _ in range(50):
+            if isinstance(event := take_one(topic), dtt.Received):
+                messages.append(event.content)
+            if messages == SENT:
+                break
+        assert messages == SENT
+
+        topic.commit(0)
+        assert take(topic, 1) == [b"0"]
+
+
 @pytest.mark.parametrize("thread", [False, True])
 def test_an_exception_ends_a_named_readers_callback(
     program: Program, monkeypatch: pytest.MonkeyPatch, thread: bool

@@ -18,18 +18,20 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// nil if the topic was closed already.
     private let raw: RawEvents?
+    private let lastCommit: Locked<UInt64?>
     // Guards the four properties below.
     private let lock = NSLock()
     /// Keeps the topic's node followed by `followLifecycle`, until the queue or the topic is closed.
     private var topic: Topic?
     private var taken: [Event] = []
     private var next = 0
-    /// Whether the program's last event was a message of the log. Its handler may have failed.
-    private var isAtStoredMessage = false
+    /// Set if the program's last event was a message of the log. Its handler may have failed.
+    private var lastCursor: UInt64?
 
     init(_ raw: RawEvents?, of topic: Topic) {
         self.topic = topic
         self.raw = raw
+        lastCommit = topic.lastCommit
     }
 
     /// The next event; nil when the topic or this queue is closed and everything has been read, and when the task is cancelled.
@@ -54,14 +56,14 @@ public final class Events: AsyncSequence, @unchecked Sendable {
     public func tryNext() -> Event? {
         lock.lock()
         defer { lock.unlock() }
-        isAtStoredMessage = false
+        lastCursor = nil
         if next == taken.count {
             taken = raw?.take(max: Self.batch) ?? []
             next = 0
             if taken.isEmpty { return nil }
         }
         defer { next += 1 }
-        if case .received(let message) = taken[next] { isAtStoredMessage = message.cursor != nil }
+        if case .received(let message) = taken[next] { lastCursor = message.cursor }
         return taken[next]
     }
 
@@ -76,8 +78,10 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     public func makeAsyncIterator() -> Iterator {
         lock.withLock {
-            if isAtStoredMessage, raw?.rewind() == true { (taken, next) = ([], 0) }
-            isAtStoredMessage = false
+            // A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
+            let isUncommitted = lastCursor != nil && lastCursor != lastCommit.value
+            if isUncommitted, raw?.rewind() == true { (taken, next) = ([], 0) }
+            lastCursor = nil
         }
         return Iterator(events: self)
     }

@@ -72,4 +72,20 @@ import Testing
         #expect(try await events.message().text == "handled")
         try await node.close()
     }
+
+    @Test(.timeLimit(.minutes(5))) func aSecondLoopGoesOnIfTheLastMessageIsCommitted() async throws {
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let node = try await start("dir=\(folder.path),log.path=log,log.reader=printer")
+        let topic = try await node.join(Ticket.create())
+        for text in ["committed", "behind"] { try await topic.broadcast(text) }
+
+        let events = topic.events
+        try await topic.commit(events.message().cursor)
+        // A new subscriber would begin with the topic's state.
+        var loop = events.makeAsyncIterator()
+        var text: String?
+        if case .received(let message) = try await loop.next() { text = message.text }
+        #expect(text == "behind")
+        try await node.close()
+    }
 }

@@ -20,9 +20,10 @@ import kotlinx.coroutines.flow.FlowCollector
 public class Events internal constructor(private val raw: RawEvents, topic: Topic) : EventsForJava(), Flow<Event>, AutoCloseable {
     private val topicUse = TopicUse(topic) { raw.end() }
     private val taken = ArrayDeque<Event>()
+    private val lastCommit = topic.lastCommit
 
-    /** Whether the program's last event was a message of the log. Its handler may have failed. The lock of [taken] guards this flag. */
-    private var isAtStoredMessage = false
+    /** Set if the program's last event was a message of the log. Its handler may have failed. The lock of [taken] guards this cursor. */
+    private var lastCursor: ULong? = null
 
     /** The next event; null when the topic or this queue is closed and everything has been read. */
     public suspend fun next(): Event? {
@@ -41,15 +42,17 @@ public class Events internal constructor(private val raw: RawEvents, topic: Topi
     public fun tryNext(): Event? = synchronized(taken) {
         if (taken.isEmpty()) taken.addAll(raw.take(BATCH))
         val event = taken.removeFirstOrNull()
-        isAtStoredMessage = event is Event.Received && event.message.cursor != null
+        lastCursor = (event as? Event.Received)?.message?.cursor
         event
     }
 
     /** A loop over the events begins. */
     @JvmSynthetic
     internal fun enterLoop(): Unit = synchronized(taken) {
-        if (isAtStoredMessage && raw.rewind()) taken.clear()
-        isAtStoredMessage = false
+        // A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
+        val isUncommitted = lastCursor != null && lastCursor != lastCommit.get()
+        if (isUncommitted && raw.rewind()) taken.clear()
+        lastCursor = null
     }
 
     // This does not use the `flow` builder, which may be cancelled between taking an event and handing it over.

@@ -5,6 +5,7 @@ import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.flow.filterIsInstance
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertSame
@@ -115,6 +116,31 @@ class LossTest {
             }
         }
         assertEquals("handled", messages.first().message.text)
+        node.closeAndWait()
+    }
+
+    @Test
+    fun `a second collector goes on if the last message is committed`(): Unit = live {
+        val node = nodeWith("log.path=$folder/log,log.reader=printer")
+        val topic = node.join(Ticket.create())
+        for (text in listOf("committed", "behind")) topic.broadcast(text)
+
+        val events = topic.subscribe()
+        topic.commit(events.filterIsInstance<Event.Received>().first().message.cursor)
+        // A new subscriber would begin with the topic's state.
+        assertEquals("behind", (events.first() as Event.Received).message.text)
+        node.closeAndWait()
+    }
+
+    @Test
+    fun `a loop of broadcasts lets the other coroutines of its thread run`(): Unit = live {
+        val node = node()
+        val topic = node.join(Ticket.create())
+        runBlocking {
+            val other = launch { }
+            repeat(1000) { topic.broadcast("$it") }
+            assertTrue(other.isCompleted)
+        }
         node.closeAndWait()
     }
 
