@@ -79,8 +79,9 @@ pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>, is_main_thread: bool, ha
     let closing = nodes.iter().map(|node| Ok(node.0.get()?.begin_close())).collect::<Result<Vec<_>>>()?;
     for node in closing {
         let closed = node.wait_blocking();
-        // The engine has logged the error, but the main thread's logger gets no further turn.
-        if is_main_thread && let Err(error) = closed.result() {
+        // The engine has logged the error. But the main thread's logger gets no further turn, and there is none if only workers use dtt.
+        let is_logged = !is_main_thread && dtt_embed::log::takes_warnings();
+        if !is_logged && let Err(error) = closed.result() {
             dtt_embed::log::write_to_stderr(error);
         }
     }

@@ -104,6 +104,17 @@ test('a worker that fails waits for no acknowledgment', async () => {
   assert.deepEqual([code, output], [0, '7\n']);
 });
 
+test('a loss at the exit of a worker is printed, although the main thread has no logger', async () => {
+  const worker = `Promise.all([import('dtt'), import('node:worker_threads')]).then(async ([{ Node }, { workerData: options }]) => {
+    ${alone('losing worker', '1s')}
+    process.exit();
+  })`;
+  const [code, , errors] = await run(`(await import('dtt')).setLogger(undefined);
+    new Worker(${JSON.stringify(worker)}, { eval: true, workerData: options });`);
+  assert.equal(code, 0);
+  assert.match(errors, REMEDY);
+});
+
 const interrupt = (pid: number): unknown => process.kill(pid, 'SIGINT');
 
 test('Ctrl-C ends the wait of a program that listens for it', async () => {

@@ -47,7 +47,7 @@ pub(super) struct NodeCloser {
     has_fixed_place: bool,
     runtime: Spawner,
     stage: watch::Sender<Stage>,
-    /// The topics that are being opened, are open or are closing.
+    /// The topics that are being opened, are open or are closing, and one that has closed with a loss.
     topics: Mutex<Vec<Closer>>,
     /// Stops the topics at once, and begins to close the endpoint.
     shut_down: Box<dyn Fn() + Send + Sync>,
@@ -82,7 +82,13 @@ impl NodeCloser {
         if self.has_begun() {
             return false;
         }
+
+        // The node's `close` has to report a loss that no call has reported. One such topic is enough for that.
+        let first_loss = topics.iter().position(|topic| topic.is_closed() && topic.has_unreported_loss());
+        let with_loss = first_loss.map(|index| topics.remove(index));
         topics.retain(|topic| !topic.is_closed());
+        topics.extend(with_loss);
+
         topics.push(topic);
         true
     }

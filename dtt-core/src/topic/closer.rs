@@ -132,6 +132,11 @@ impl Closer {
         self.progress.borrow().unacknowledged.clone().map_or(Ok(()), Err)
     }
 
+    /// Whether the topic has stopped without an acknowledgment, and no call of `close` has said so.
+    pub(crate) fn has_unreported_loss(&self) -> bool {
+        self.progress.borrow().unacknowledged.is_some() && !self.is_delivery_reported.load(Ordering::SeqCst)
+    }
+
     pub(super) fn notice(&self) -> CloseNotice {
         *self.notice.lock().unpoisoned()
     }

@@ -7,7 +7,7 @@ use std::{
     task::{Poll, Wake},
 };
 
-use dtt_embed::{Call, Foreign, Unpoisoned, call, ending::Registration, in_callback, runtime, signals::Mask};
+use dtt_embed::{Call, Foreign, Unpoisoned, call, ending::Registration, in_callback, log, runtime, signals::Mask};
 
 use super::{
     entry::{Outcome, entry, release},
@@ -157,7 +157,7 @@ pub(super) fn unblock(
     }
 
     let begin = || {
-        let working = runtime::handle()?.spawn_blocking(work);
+        let working = runtime::handle()?.spawn_blocking(|| Unread(Some(work())));
         let hurry = CallOnDrop(hurry);
         Ok(Box::pin(async move {
             let _hurry = hurry;
@@ -165,7 +165,27 @@ pub(super) fn unblock(
         }))
     };
     let joined = done(call::wait(arguments, begin)?)?;
-    runtime::result(joined)?
+    runtime::result(joined)?.read()
+}
+
+/// The result of closing. Only one call gets the report of a loss, so the report must not vanish with a freed `dtt_call_t`.
+struct Unread(Option<Outcome>);
+
+impl Unread {
+    fn read(mut self) -> Outcome {
+        self.0.take().unwrap_or(Ok(()))
+    }
+}
+
+impl Drop for Unread {
+    fn drop(&mut self) {
+        // The engine has logged the loss, but the log is off by default.
+        if let Some(Err(fault)) = &self.0
+            && !log::takes_warnings()
+        {
+            log::write_to_stderr(&fault.message);
+        }
+    }
 }
 
 struct CallOnDrop<F: Fn()>(F);

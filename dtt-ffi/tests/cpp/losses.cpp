@@ -135,6 +135,22 @@ void canceling_close_async_ends_its_wait(const dtt::testnet &testnet) {
     check(next_message(events) == "the end", "the topic closes");
 }
 
+void a_canceled_close_async_warns_of_its_loss(const dtt::testnet &testnet) {
+    const dtt::node node = patient_node(testnet);
+    dtt::topic topic = node.join(dtt::ticket::create());
+    topic.broadcast("unheard");
+
+    // The warning comes from another thread, so this test waits until standard error has some text.
+    const std::string written = stderr_of([&] {
+        {
+            dtt::pending_call call;
+            check(!call.attempt([&] { topic.close_async(); }), "closing waits");
+        }
+        while (lseek(STDERR_FILENO, 0, SEEK_CUR) == 0) std::this_thread::sleep_for(1ms);
+    });
+    check(has(written, loss), "standard error has the warning");
+}
+
 void the_exit_warns_of_a_loss(const dtt::testnet &testnet, const std::string &program) {
     const std::string command = program + " " + testnet.bootstrap();
     int status = -1;
@@ -228,6 +244,7 @@ int main(int argc, char **argv) {
     an_exception_ends_the_wait_of_a_destructor(testnet);
     another_thread_ends_the_wait_of_close(testnet);
     canceling_close_async_ends_its_wait(testnet);
+    a_canceled_close_async_warns_of_its_loss(testnet);
     the_exit_warns_of_a_loss(testnet, argv[0]);
     a_queue_ends_while_its_callback_commits_on_a_suspended_node(testnet);
     pending_commits_are_saved_in_the_order_of_their_calls(testnet);

@@ -35,9 +35,9 @@ impl Topic {
         self.inner.closer.notice() == CloseNotice::Reported
     }
 
-    /// Whether the program has closed or left the topic, and the topic has stopped.
+    /// Whether the program has closed or left the topic. If the topic still waits for an acknowledgment, its `close` reports the result.
     pub(crate) fn is_given_up(&self) -> bool {
-        self.state().is_none() && self.inner.closer.notice() == CloseNotice::Requested
+        self.inner.closer.notice() == CloseNotice::Requested
     }
 
     pub(crate) fn begin_sync(&self) -> TopicSync {

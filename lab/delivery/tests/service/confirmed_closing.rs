@@ -308,6 +308,38 @@ fn a_cancellation_an_exception_and_a_new_join_end_the_wait() {
 }
 
 #[test]
+fn the_node_reports_the_loss_of_a_dropped_topic_after_further_joins() {
+    simulate(async |mut world| {
+        for joins_again in [false, true] {
+            let Member { peer, topic } = alone(&mut world, JoinOptions::default()).await;
+            let ticket = if joins_again { topic.ticket(false).unwrap() } else { Ticket::random() };
+            drop(topic);
+            sleep(seconds(40.0)).await;
+
+            let later = peer.join(&ticket).await;
+            let _last = peer.join(&Ticket::random()).await;
+            fails(later.try_close(true), "message").await;
+            later.try_close(true).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_topic_that_waits_for_an_acknowledgment_holds_up_no_sync() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let unheard = alone(&mut world, JoinOptions::default()).await;
+        let member = unheard.peer.meet(&keeper).await;
+        let closing = unheard.try_close(false);
+        sleep(seconds(1.0)).await;
+
+        post(&member, "kept").await;
+        assert_within(millis(async { assert!(sync(&member).await) }).await, 0..2_000);
+        fails(closing, "message").await;
+    });
+}
+
+#[test]
 fn a_suspended_node_wakes_to_deliver_and_is_suspended_again() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
