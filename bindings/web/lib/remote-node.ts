@@ -17,6 +17,9 @@ const KEY_WAIT = 2000;
 
 let gateway: string | undefined;
 
+/** This page's nodes that are closing. */
+const closing = new Set<Node>();
+
 class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 'isSuspended'>> implements Native {
   #topics: Topic[] = [];
   readonly #forget = leaveWithPage(this);
@@ -74,14 +77,26 @@ class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 
   pause: Native['pause'] = () => polled(this.call('pause'));
   suspend: Native['suspend'] = () => polled(this.call('suspend'));
   resume: Native['resume'] = () => polled(this.call('resume'));
-  close: Native['close'] = () => polled({ done: this.call('close').done.finally(this.releaseKey).finally(this.#forget), cancel: () => {} });
+  close: Native['close'] = () => {
+    closing.add(this);
+    const done = this.call('close').done.finally(() => {
+      closing.delete(this);
+      this.releaseKey();
+      this.#forget();
+    });
+    return polled({ done, cancel: () => {} });
+  };
   endCloseWait = (): void => void this.call('endCloseWait').done.catch(warn);
 }
 
 /** To others, two nodes with one key are one, and each misses what the other gets. Returns what releases the key. */
 async function lock(key: Uint8Array): Promise<() => void> {
   if (!navigator.locks) throw fault('INVALID_ARGUMENT', 'secretKey: it needs a page over HTTPS or on localhost');
-  const name = `dtt node ${immediate().nodeId(key)}`;
+  const id = immediate().nodeId(key);
+  // A node that waits for an acknowledgment would hold the key for longer than `KEY_WAIT`.
+  for (const node of closing) if (node.id === id) node.endCloseWait();
+
+  const name = `dtt node ${id}`;
   const take = (options: LockOptions): Promise<(() => void) | undefined> =>
     new Promise((resolve) => {
       const hold = (held: Lock | null): unknown => (held ? new Promise<void>((release) => resolve(release)) : resolve(undefined));

@@ -136,6 +136,22 @@ test('a key is kept, and serves one tab at a time', async () => {
   assert.equal(await second.evaluate(begin), id);
 });
 
+test('a node that waits for an acknowledgment makes way for a new one with its key', async () => {
+  const page = await open(browser, url);
+  const [before, after] = await page.evaluate(async () => {
+    const secretKey = await dtt.storedKey();
+    const closing = await start({ secretKey, closeTimeout: '1d' });
+    await (await closing.join(dtt.Ticket.create())).broadcast('unheard');
+    const { id } = closing;
+    closing.close().catch(() => {});
+    const successor = await start({ secretKey });
+    const ids = [id, successor.id];
+    await successor.close();
+    return ids;
+  });
+  assert.equal(after, before);
+});
+
 test('a page is invited to a managed topic, keeps the list, and stays removed', async () => {
   const [owner, page] = [await python(services, `log.path=${join(around.scratch, randomUUID())}`, 'managed'), await open(browser, url)];
   const reload = async () => {
