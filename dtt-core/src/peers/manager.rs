@@ -334,8 +334,9 @@ impl Peers {
     }
 
     /// Waits until a peer would count as dead but for an open request. Its connection stays open for that request, and for nothing else.
-    pub(super) async fn dead_but_for_requests(self, peer: EndpointId) {
-        let is_in_grace = |entry: &mut Entry| match entry.gone_at(false) {
+    /// The wait does not end before `earliest`.
+    pub(super) async fn dead_but_for_requests(self, peer: EndpointId, earliest: Instant) {
+        let is_in_grace = |entry: &mut Entry| match entry.gone_at(false).map(|at| at.max(earliest)) {
             Some(at) if at <= Instant::now() && self.usage().has_unrepeatable(&peer) => Break(()),
             at => Continue(at.filter(|at| *at > Instant::now())),
         };

@@ -124,6 +124,8 @@ impl Control {
             Some(queue) => FollowUpWriter { peer, send, queue, limit: R::POLICY.frame_timeout }.into_stream(),
             None => stream::empty().boxed(),
         };
+        // Without an open request, a dead peer's connection would be closed. This call would then dial, and the peer could still answer.
+        let dial_ends_at = Instant::now() + self.dial_timeout();
         let exchange = Exchange {
             peers: self.peers.clone(),
             peer,
@@ -132,7 +134,7 @@ impl Control {
             follow_ups: follow_ups.fuse(),
             count: 0,
             received,
-            dead_but_for_requests: self.peers.clone().dead_but_for_requests(peer).boxed(),
+            dead_but_for_requests: self.peers.clone().dead_but_for_requests(peer, dial_ends_at).boxed(),
             _open_stream: self.peers.usage().stream(&established.connection),
         };
         Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
@@ -154,12 +156,16 @@ impl Control {
         open_stream(&self.peers, connection, &self.auth, &request, R::POLICY.open_timeout, max_frame).await
     }
 
+    fn dial_timeout(&self) -> Duration {
+        self.peers.own_link().patience(timers::CONTROL_DIAL_TIMEOUT)
+    }
+
     async fn connect(&self, peer: EndpointId, policy: Policy) -> Result<Established, StreamError> {
         let established = match self.peers.connection_to(&peer) {
             None if policy.dials => {
                 self.peers.turn(peer).await;
-                let limit = self.peers.own_link().patience(timers::CONTROL_DIAL_TIMEOUT);
-                timeout_in_steps(limit, tunneling::connect_or_tunnel(&self.peers, peer, &self.auth)).await?
+                timeout_in_steps(self.dial_timeout(), tunneling::connect_or_tunnel(&self.peers, peer, &self.auth))
+                    .await?
             }
             established => established,
         };

@@ -3,7 +3,12 @@
 use dtt_core::{Events, JoinOptions, Ticket};
 use tokio::time::{Instant, sleep};
 
-use crate::{machine::lock, script::*, world::*};
+use crate::{
+    machine::lock,
+    script::*,
+    values::{set, values},
+    world::*,
+};
 
 struct Team {
     machine: Machine,
@@ -280,6 +285,34 @@ fn an_open_request_to_a_dead_keeper_delays_no_lookup() {
         }
         println!("{took:?}");
         assert_within(took[1], 0..took[0] + 1000);
+    });
+}
+
+/// Without a request, the phone dials the keeper again and waits for that dial. The connection that a request keeps open gets as long.
+#[test]
+fn a_lookup_right_after_an_outage_hears_the_keeper_although_a_request_is_open() {
+    simulate(async |mut world| {
+        for (has_request, tenths) in [false, true].into_iter().flat_map(|it| (38..50).map(move |tenths| (it, tenths))) {
+            let machine = Machine::new(&mut world);
+            let keeper = machine.found().await;
+            set(&keeper, "door", "open").await.unwrap();
+            let other = world.peer().await.meet(&keeper).await;
+            let phone = world.peer().await.meet(&keeper).await;
+            keeper.echo(seconds(100.0));
+            sleep(seconds(6.0)).await;
+            assert_eq!(values(&phone).await.unwrap(), "door=open");
+
+            let _open = has_request.then(|| phone.ask(keeper.id(), vec![]));
+            sleep(seconds(1.0)).await;
+            machine.set_cut_off(true);
+            set(&keeper, "door", "locked").await.unwrap();
+            post(&phone, "unheard").await;
+            sleep(seconds(f64::from(tenths) / 10.0)).await;
+            machine.set_cut_off(false);
+
+            assert_eq!(values(&phone).await.unwrap(), "door=locked", "{has_request}, {tenths}");
+            [keeper, other, phone].iter().for_each(Member::kill);
+        }
     });
 }
 
