@@ -338,14 +338,15 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
 }
 
 impl Inner {
-    /// A topic that has closed by itself fails one call, and each call that would otherwise be complete for lack of topics.
+    /// A topic that has closed by itself fails one call, and each call that would otherwise be complete for lack of topics. A topic that
+    /// waits for an acknowledgment holds up no other topic.
     async fn topics_to_sync(&self) -> Vec<Topic> {
         let all = self.topics.lock().await;
         let mut topics: Vec<Topic> = all.values().flatten().filter_map(WeakTopic::upgrade_for_sync).collect();
 
         topics.retain(|topic| !topic.is_given_up());
-        if topics.iter().any(|topic| topic.state().is_some()) {
-            topics.retain(|topic| !topic.is_close_reported());
+        if topics.iter().any(|topic| topic.state().is_some() && !topic.is_closing_without_log()) {
+            topics.retain(|topic| !topic.is_close_reported() && !topic.is_closing_without_log());
         }
         topics
     }

@@ -35,9 +35,14 @@ impl Topic {
         self.inner.closer.notice() == CloseNotice::Reported
     }
 
-    /// Whether the program has closed or left the topic. If the topic still waits for an acknowledgment, its `close` reports the result.
+    /// Whether the program has closed or left the topic, and the topic has stopped.
     pub(crate) fn is_given_up(&self) -> bool {
-        self.inner.closer.notice() == CloseNotice::Requested
+        self.state().is_none() && self.inner.closer.notice() == CloseNotice::Requested
+    }
+
+    /// Whether a call of `close` has begun that may wait long for an acknowledgment, and that reports the result itself.
+    pub(crate) fn is_closing_without_log(&self) -> bool {
+        self.inner.closer.notice() == CloseNotice::Requested && self.own_log().is_none()
     }
 
     pub(crate) fn begin_sync(&self) -> TopicSync {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dtt_core::{Error, ErrorKind, Event, JoinOptions, Ticket};
+use dtt_core::{Error, ErrorKind, Event, JoinOptions, SyncOutcome, Ticket};
 use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 
@@ -336,6 +336,18 @@ fn a_topic_that_waits_for_an_acknowledgment_holds_up_no_sync() {
         post(&member, "kept").await;
         assert_within(millis(async { assert!(sync(&member).await) }).await, 0..2_000);
         fails(closing, "message").await;
+    });
+}
+
+#[test]
+fn a_sync_is_not_complete_while_the_only_topic_closes_with_an_undelivered_message() {
+    simulate(async |mut world| {
+        for options in [JoinOptions::default(), with_log()] {
+            let member = alone(&mut world, options).await;
+            let node = member.peer.node.clone();
+            let report = member.call(|topic| async move { tokio::join!(topic.close(), node.sync_report(LONG)).1 });
+            assert_eq!(report.await.unwrap().outcome, SyncOutcome::TopicClosed);
+        }
     });
 }
 
