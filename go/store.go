@@ -51,13 +51,18 @@ func (t *Topic) StoredBefore(ctx context.Context, cursor, count uint64) ([]Event
 // The error is [ErrInvalidArgument] if the topic has no reader or the cursor is not one of this log, [ErrSystem] if the log
 // cannot be written, and [ErrClosed] if the topic is closed or closing has ended the wait.
 func (t *Topic) Commit(ctx context.Context, cursor uint64) error {
-	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_commit(t, C.uint64_t(cursor), err)
 	})
-	if err == nil {
-		t.loop.noteCommit(cursor)
-	}
-	return err
+}
+
+// lastCommit returns the cursor after which a new subscription of [WithLogReader] would begin.
+func (t *Topic) lastCommit() (cursor uint64) {
+	t.do(func(t *C.dtt_topic_t, _ why) status {
+		cursor = uint64(C.dtt_topic_last_commit(t))
+		return C.DTT_OK
+	})
+	return cursor
 }
 
 // Flush waits until all that is in the topic's log survives a loss of power. The error is [ErrSystem] if the disk does not take it.

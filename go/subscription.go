@@ -53,13 +53,7 @@ type Subscription struct {
 	// Whether it began after the last commit of [WithLogReader].
 	isNamedReader bool
 	// The next message is the one after this cursor. Only the loops over [Topic.Events] use it, one at a time.
-	cursor optionalCursor
-}
-
-// optionalCursor tells the cursor 0, which is the start of the log, from no cursor.
-type optionalCursor struct {
-	value uint64
-	isSet bool
+	cursor uint64
 }
 
 // Events returns the topic's events, for a loop. The loop ends when the topic is closed and everything has been received. If the
@@ -73,7 +67,7 @@ type optionalCursor struct {
 // a break leaves the last loop comes again in the next run. With [WithLogReader], each loop begins after the last [Topic.Commit].
 func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		subscription, release, err := t.loop.take(t.Subscribe)
+		subscription, release, err := t.loop.take(t.Subscribe, t.lastCommit())
 		if errors.Is(err, ErrClosed) {
 			return
 		}
@@ -85,7 +79,7 @@ func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 
 		for event, err := range subscription.Events(ctx) {
 			if message, isMessage := event.(Received); isMessage && message.Cursor != 0 {
-				subscription.cursor = optionalCursor{message.Cursor, true}
+				subscription.cursor = message.Cursor
 			}
 			if !yield(event, err) {
 				return
@@ -100,12 +94,10 @@ type loopQueue struct {
 	// It is nil before the first loop.
 	subscription      *Subscription
 	isTaken, isClosed bool
-	// The cursor of the last finished [Topic.Commit].
-	lastCommit optionalCursor
 }
 
 // take returns the subscription for a loop, and what the loop calls at its end.
-func (q *loopQueue) take(subscribe func() (*Subscription, error)) (_ *Subscription, release func(), err error) {
+func (q *loopQueue) take(subscribe func() (*Subscription, error), lastCommit uint64) (_ *Subscription, release func(), err error) {
 	q.lock.Lock()
 	defer q.lock.Unlock()
 	if q.isTaken || q.isClosed {
@@ -114,7 +106,7 @@ func (q *loopQueue) take(subscribe func() (*Subscription, error)) (_ *Subscripti
 	}
 
 	// The last loop's body may have failed for a message. If this loop went on behind that message, its first commit would cover it.
-	if last := q.subscription; last != nil && last.isNamedReader && last.cursor != q.lastCommit {
+	if last := q.subscription; last != nil && last.isNamedReader && last.cursor != lastCommit {
 		last.Close()
 		q.subscription = nil
 	}
@@ -124,15 +116,11 @@ func (q *loopQueue) take(subscribe func() (*Subscription, error)) (_ *Subscripti
 		if err != nil {
 			return nil, nil, err
 		}
-		first.cursor = q.lastCommit
+		first.cursor = lastCommit
 		q.subscription = first
 	}
 	q.isTaken = true
 	return q.subscription, func() { q.change(func() { q.isTaken = false }) }, nil
-}
-
-func (q *loopQueue) noteCommit(cursor uint64) {
-	q.change(func() { q.lastCommit = optionalCursor{cursor, true} })
 }
 
 // close frees the subscription, once no loop has it.
@@ -209,7 +197,7 @@ func (t *Topic) subscribe(take func(*C.dtt_topic_t, **C.dtt_events_t, why) statu
 	}
 	free := func(events *C.dtt_events_t) { C.dtt_events_free(events) }
 	isNamedReader := bool(C.dtt_events_is_named_reader(events))
-	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1), isNamedReader, optionalCursor{}}, nil
+	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1), isNamedReader, 0}, nil
 }
 
 // eventsOf returns a loop that takes a queue of its own, and closes it at its end.

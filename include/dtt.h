@@ -1469,6 +1469,10 @@ dtt_status_t dtt_topic_commit(dtt_topic_t *topic,
                               uint64_t cursor,
                               dtt_error_t **error);
 
+// The cursor after which a new queue of `log.reader` would begin. A loop whose last message has this cursor need not subscribe again.
+// It is 0 without that option, and if the argument is not a topic. Any thread.
+uint64_t dtt_topic_last_commit(const dtt_topic_t *topic);
+
 // Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,
 // DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_flush(dtt_topic_t *topic,

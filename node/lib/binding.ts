@@ -171,6 +171,8 @@ export declare class Topic {
   storedBefore(cursor: string | undefined | null, count: number): Queue
   /** Saves the position of the topic's reader. */
   commit(cursor?: string | undefined | null): Call<undefined>
+  /** The cursor after which a new subscriber of `log.reader` would begin. */
+  lastCommit(): string
   /** This node's messages and files that no keeper has stored yet. */
   unconfirmed(limit: number): Call<Array<Upload>>
   /** Publishes a file, and waits until it is flushed to the log. */

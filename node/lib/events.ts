@@ -17,8 +17,8 @@ export interface Position {
   markHandled?: (count: number) => void;
   /** Set with `log.reader`. It gives a new queue that begins after the last commit, unless the topic is closed. */
   afterLastCommit?: () => Queue | undefined;
-  /** Set with `log.reader`. It gives the cursor of the topic's last finished commit. */
-  lastCommit?: () => string | undefined;
+  /** Set with `log.reader`. It gives the cursor after which such a queue would begin. */
+  lastCommit?: () => string;
 }
 
 /**

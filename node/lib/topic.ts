@@ -66,8 +66,6 @@ function id(member: string | { id: string } | undefined): string {
 export class Topic implements AsyncIterable<Event> {
   readonly #native: Native;
   #own: Events | undefined;
-  /** The cursor of the last finished commit. */
-  #lastCommit: string | undefined;
 
   /** The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it. */
   readonly id: string;
@@ -245,7 +243,7 @@ export class Topic implements AsyncIterable<Event> {
     if (queue.isNamedReader) {
       // A closed topic takes no commit, so its queue may go on as it is.
       position.afterLastCommit = () => (this.closed ? undefined : subscribe());
-      position.lastCommit = () => this.#lastCommit;
+      position.lastCommit = () => checked(() => this.#native.lastCommit());
     }
     return new Events(queue, signal, false, position);
   }
@@ -299,9 +297,8 @@ export class Topic implements AsyncIterable<Event> {
    * - `DTT_SYSTEM`: the log cannot be written, as on a full disk.
    * - `DTT_CLOSED`: the topic is closed, or the subscriber was closed while the node is suspended.
    */
-  async commit(cursor: string | undefined, options?: Waiting): Promise<void> {
-    await call(() => this.#native.commit(cursor), options?.signal);
-    this.#lastCommit = cursor ?? this.#lastCommit;
+  commit(cursor: string | undefined, options?: Waiting): Promise<void> {
+    return call(() => this.#native.commit(cursor), options?.signal);
   }
 
   /** Waits until all that is in the topic's log survives a loss of power. That includes broadcasts that were called before it. */

@@ -203,6 +203,12 @@ impl Topic {
         Call::begin(self.0.get()?.commit(cursor))
     }
 
+    /// The cursor after which a new subscriber of `log.reader` would begin.
+    #[napi]
+    pub fn last_commit(&self) -> Result<String> {
+        Ok(self.0.get()?.last_commit().to_string())
+    }
+
     /// This node's messages and files that no keeper has stored yet.
     #[napi]
     pub fn unconfirmed(&self, limit: f64) -> Result<Call<Vec<Upload>>> {

@@ -183,45 +183,23 @@ class ResumingEvents(LoggedEvents):
         self._position.give(run)
 
 
-class LastCommit:
-    """The cursor of a topic's last finished commit. It is an object of its own, so that no queue keeps the handle alive."""
-
-    __slots__ = ("cursor",)
-
-    def __init__(self) -> None:
-        self.cursor: int | None = None
-
-    def note(self, cursor: int | None) -> None:
-        """A commit has finished. That of None has saved nothing."""
-        if cursor is not None:
-            self.cursor = cursor
-
-
 class NamedReaderEvents(LoggedEvents):
     """A subscriber of ``log.reader``. If it simply went on after a failed handler, the next commit would cover the
     failed message."""
 
-    __slots__ = ("_cursor", "_holder", "_last_commit", "_subscribe")
+    __slots__ = ("_cursor", "_holder", "_topic")
 
-    def __init__(
-        self,
-        queue: _dtt.Queue,
-        timeout: Duration | None,
-        keep: object,
-        subscribe: Callable[[], _dtt.Queue],
-        last_commit: LastCommit,
-    ) -> None:
+    def __init__(self, queue: _dtt.Queue, timeout: Duration | None, keep: object, topic: _dtt.Topic) -> None:
         super().__init__(queue, timeout, keep)
-        self._subscribe: Callable[[], _dtt.Queue] | None = subscribe
-        self._last_commit = last_commit
+        self._topic: _dtt.Topic | None = topic
         #: The queue's next message is the one after this cursor.
-        self._cursor = last_commit.cursor
+        self._cursor = topic.last_commit()
         #: The loop that has got the last event, until the program asks for the next one.
         self._holder: _Run | None = None
 
     def close(self) -> None:
-        # The function keeps the topic open.
-        self._subscribe = None
+        # The reference keeps the topic open.
+        self._topic = None
         super().close()
 
     def _loop_over_topic(self, topic: object) -> Loop:
@@ -241,17 +219,22 @@ class NamedReaderEvents(LoggedEvents):
 
     def _rewind(self) -> None:
         """Goes on after the last commit. A closed topic takes no commit, so its queue may stay as it is."""
-        # A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
-        if self._cursor == self._last_commit.cursor:
+        _dtt.check_fork()
+        topic = self._topic
+        if topic is None or topic.state() is None:
             return
 
-        _dtt.check_fork()
+        # A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
+        last_commit = topic.last_commit()
+        if self._cursor == last_commit:
+            return
+
         with self._filling, contextlib.suppress(ClosedError):
-            if self._ended or self._subscribe is None:
+            if self._ended or self._topic is None:
                 return
             former = self._queue
-            self._cursor = self._last_commit.cursor
-            self._queue = self._subscribe()
+            self._queue = topic.subscribe()
+            self._cursor = last_commit
             self._buffer.clear()
             self._holder = None
             # This wakes the readers that wait, which then find the new queue.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import typing
 import warnings
@@ -26,7 +25,7 @@ from dtt._members import Member, id_of
 from dtt._message_id import MessageId
 from dtt._options import Protocol
 from dtt._requests import MemberResponse, RequestHandler
-from dtt._resuming import LastCommit, LoggedEvents, NamedReaderEvents, Position, ResumingEvents
+from dtt._resuming import LoggedEvents, NamedReaderEvents, Position, ResumingEvents
 from dtt._stats import DhtHealth, TopicStats
 from dtt._values import Value
 
@@ -52,7 +51,6 @@ class BaseTopic:
     __slots__ = (
         "__weakref__",
         "_id",
-        "_last_commit",
         "_limit",
         "_native",
         "_node",
@@ -71,7 +69,6 @@ class BaseTopic:
         self._node = node
         self._rotation = rotation
         self._own: Events | None = None
-        self._last_commit = LastCommit()
         #: The readers that end with this handle's last block.
         self._readers: weakref.WeakSet[Reader[Any]] = weakref.WeakSet()
         self._shared = SharedTopic(None)
@@ -359,8 +356,7 @@ class BaseTopic:
 
     def _events_of(self, queue: _dtt.Queue, timeout: Duration | None, keep: object) -> Events:
         if queue.is_named_reader():
-            subscribe = functools.partial(_subscribe, self._native)
-            return self._track(NamedReaderEvents(queue, timeout, keep, subscribe, self._last_commit))
+            return self._track(NamedReaderEvents(queue, timeout, keep, self._native))
         if (marker := queue.marker()) is None:
             return self._track(Events(queue, timeout, keep))
 
@@ -792,7 +788,6 @@ class Topic(BaseTopic):
             print(handled)  # prints: ['door open', 'door closed']
         """
         await _wait.result(self._native.commit(checked_cursor(cursor)))
-        self._last_commit.note(cursor)
 
     async def unconfirmed(self, limit: int = 100) -> list[Upload]:
         """Lists this node's messages and files that no keeper has stored yet: at most ``limit``, the oldest first.
@@ -937,12 +932,6 @@ class Topic(BaseTopic):
             _requests.closes()
             with _closing.yielding_to(value, self._native):
                 await _wait.result(closing)
-
-
-def _subscribe(topic: _dtt.Topic) -> _dtt.Queue:
-    if topic.state() is None:
-        raise ClosedError("the topic is closed")
-    return topic.subscribe()
 
 
 def message_id(sent: tuple[NodeId, int, int] | None) -> MessageId | None:

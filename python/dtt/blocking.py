@@ -307,7 +307,6 @@ class Topic(BaseTopic):
     def commit(self, cursor: int | None) -> None:
         """Saves the position of the topic's ``log.reader``, and waits until it is on disk: see :meth:`dtt.Topic.commit`."""
         _wait.block(self._native.commit(checked_cursor(cursor)))
-        self._last_commit.note(cursor)
 
     def unconfirmed(self, limit: int = 100) -> list[Upload]:
         """This node's messages and files that no keeper has stored yet: see :meth:`dtt.Topic.unconfirmed`."""

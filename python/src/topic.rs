@@ -188,6 +188,11 @@ impl Topic {
         Call::begin(self.0.get()?.commit(cursor), nothing)
     }
 
+    /// The cursor after which a new subscriber of `log.reader` would begin.
+    fn last_commit(&self) -> Result<u64, Fault> {
+        Ok(self.0.get()?.last_commit())
+    }
+
     /// The fields of each `dtt.Upload`.
     fn unconfirmed(&self, limit: u64) -> Result<Call, Fault> {
         let (topic, limit) = (self.0.get()?.clone(), usize::try_from(limit).unwrap_or(usize::MAX));

@@ -227,6 +227,17 @@ def test_a_named_readers_loop_goes_on_if_its_last_message_is_committed(program: 
         assert take(topic, 1) == [b"0"]
 
 
+def test_a_named_readers_loop_begins_after_the_commit_of_another_handle(program: Program) -> None:
+    ticket = program.writer.ticket(addresses=True)
+    with blocking.Node(program.config) as node:
+        first, second = (node.join(ticket, log=program.log, options=READER) for _ in range(2))
+        cursors = [entry.cursor for entry in first.stored_before() if isinstance(entry, dtt.Received)]
+        assert take(first, 1) == [b"0"]
+        first.commit(cursors[0])
+        second.commit(cursors[2])
+        assert take(first, 1) == [b"3"]
+
+
 @pytest.mark.parametrize("thread", [False, True])
 def test_an_exception_ends_a_named_readers_callback(
     program: Program, monkeypatch: pytest.MonkeyPatch, thread: bool

@@ -127,6 +127,7 @@ export class Topic extends Reference<Snapshot> implements Native {
   storedAfter = noLog;
   storedBefore = noLog;
   commit = noLog;
+  lastCommit = noLog;
   flush = noLog;
   backup = noLog;
   deleteLog = noLog;

@@ -6,7 +6,7 @@ use dtt_core::{Event, MessageId, parse};
 use dtt_embed::{ReadLog, closing};
 
 use super::{
-    entry::{Outcome, entry, peek},
+    entry::{Outcome, answer, entry, peek},
     error::dtt_error_t,
     event::dtt_event_t,
     events::dtt_events_t,
@@ -216,6 +216,13 @@ pub unsafe extern "C" fn dtt_topic_commit(
         let topic = handle::borrow(topic, "topic")?;
         topic.run_in_order(cursor, |topic| topic.commit(cursor))
     })
+}
+
+/// The cursor after which a new queue of `log.reader` would begin. A loop whose last message has this cursor need not subscribe again.
+/// It is 0 without that option, and if the argument is not a topic. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_last_commit(topic: *const dtt_topic_t) -> u64 {
+    answer(0, || Ok(handle::borrow(topic, "topic")?.topic.last_commit()))
 }
 
 /// Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,

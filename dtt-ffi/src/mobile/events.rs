@@ -57,16 +57,23 @@ impl RawEvents {
         batch(max as usize, waiting.filter_map(event))
     }
 
-    /// Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
-    /// any other subscriber, which stays as it is.
-    pub fn rewind(&self) -> bool {
+    /// Lets a subscriber of `log.reader` begin again after the last commit, unless the program's last message, whose cursor is given, is
+    /// that commit. Returns false if the queue stays as it is.
+    pub fn rewind(&self, cursor: u64) -> bool {
         let Some(topic) = self.source().rewinds_on.clone() else { return false };
         let topic = topic.upgrade().and_then(|topic| topic.topic.get().ok());
         let _context = runtime::context();
 
+        // A closed topic takes no commit, so its queue may go on.
+        let Some(topic) = topic.filter(|topic| topic.state().is_some()) else { return false };
+        // A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
+        if topic.last_commit() == cursor {
+            return false;
+        }
+
         let mut source = self.source();
         let earlier = source.queue.clone();
-        if let Some(topic) = topic.filter(|topic| source.rewinds_on.is_some() && topic.state().is_some()) {
+        if source.rewinds_on.is_some() {
             source.queue = Arc::new(Queue::new(&topic, Arc::default()));
         }
         drop(source);

@@ -77,6 +77,7 @@ ANSWERS = {
     "dtt_node_is_suspended": "!{}",
     "dtt_testnet_bootstrap": "{} == NULL",
     "dtt_topic_state": "{} == DTT_STATE_CLOSED",
+    "dtt_topic_last_commit": "{} == 0",
     "dtt_topic_max_message_size": "{} == 0",
     "dtt_topic_protocol": "{} == 0",
     "dtt_error_is_log_locked": "!{}",

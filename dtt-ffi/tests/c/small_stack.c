@@ -331,6 +331,7 @@ static int destroyed_unacknowledged(void) {
          dtt_topic_confirm(by_name, room, DTT_ID_LEN, values[0], values[1], 8, 1, NULL) == DTT_TIMEOUT)                \
     CALL(dtt_topic_holders, !dtt_topic_holders(by_name, id, sizeof id, values[0], values[1], &holders, &error))        \
     CALL(dtt_topic_commit, !dtt_topic_commit(by_name, 0, &error))                                                      \
+    CALL(dtt_topic_last_commit, dtt_topic_last_commit(by_name) == 0)                                                   \
     CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
     CALL(dtt_topic_backup, backed_up())                                                                                \
     CALL(dtt_topic_send_file, sent_a_file())                                                                           \

@@ -342,7 +342,7 @@ uint64_t uniffi_dtt_fn_method_rawevents_ready(uint64_t ptr, RustBuffer cancel
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_REWIND
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_REWIND
-int8_t uniffi_dtt_fn_method_rawevents_rewind(uint64_t ptr, RustCallStatus *_Nonnull out_status
+int8_t uniffi_dtt_fn_method_rawevents_rewind(uint64_t ptr, uint64_t cursor, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWEVENTS_TAKE

@@ -18,7 +18,6 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     /// nil if the topic was closed already.
     private let raw: RawEvents?
-    private let lastCommit: Locked<UInt64?>
     // Guards the four properties below.
     private let lock = NSLock()
     /// Keeps the topic's node followed by `followLifecycle`, until the queue or the topic is closed.
@@ -31,7 +30,6 @@ public final class Events: AsyncSequence, @unchecked Sendable {
     init(_ raw: RawEvents?, of topic: Topic) {
         self.topic = topic
         self.raw = raw
-        lastCommit = topic.lastCommit
     }
 
     /// The next event; nil when the topic or this queue is closed and everything has been read, and when the task is cancelled.
@@ -78,9 +76,7 @@ public final class Events: AsyncSequence, @unchecked Sendable {
 
     public func makeAsyncIterator() -> Iterator {
         lock.withLock {
-            // A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
-            let isUncommitted = lastCursor != nil && lastCursor != lastCommit.value
-            if isUncommitted, raw?.rewind() == true { (taken, next) = ([], 0) }
+            if let lastCursor, raw?.rewind(cursor: lastCursor) == true { (taken, next) = ([], 0) }
             lastCursor = nil
         }
         return Iterator(events: self)

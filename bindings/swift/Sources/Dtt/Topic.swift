@@ -13,8 +13,6 @@ public final class Topic: Sendable {
     /// reason, whatever keeps the native topic open refers to this `Topic`. It is nil once the topic is closed.
     private let node: Locked<Locked<Node>?> = Locked(nil)
     private var references: NodeReferences? { node.value?.value.references }
-    /// The cursor of the last finished commit.
-    let lastCommit: Locked<UInt64?> = Locked(nil)
     /// The topic's id. On a version 2 topic it follows from the secret, and nobody can get in with it.
     public let id: TopicId
     /// The version of the protocol that the topic speaks: `v2` by default.
@@ -127,7 +125,6 @@ public final class Topic: Sendable {
     ///   - `closed`: the topic is closed, or closing has ended the wait.
     public func commit(_ cursor: UInt64?) async throws {
         try await native { [raw] in try await raw.commit(cursor: cursor, cancel: $0) }
-        if let cursor { lastCommit.update { $0 = cursor } }
     }
 
     /// Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those

@@ -1466,10 +1466,10 @@ public protocol RawEventsProtocol: AnyObject, Sendable {
     func ready(cancel: RawCancel?) async throws  -> Bool
 
     /**
-     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
-     * any other subscriber, which stays as it is.
+     * Lets a subscriber of `log.reader` begin again after the last commit, unless the program's last message, whose cursor is given, is
+     * that commit. Returns false if the queue stays as it is.
      */
-    func rewind()  -> Bool
+    func rewind(cursor: UInt64)  -> Bool
 
     /**
      * Takes up to `max` events (at least one, if there is one), in order.
@@ -1570,14 +1570,15 @@ open func ready(cancel: RawCancel?)async throws  -> Bool  {
 }
 
     /**
-     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
-     * any other subscriber, which stays as it is.
+     * Lets a subscriber of `log.reader` begin again after the last commit, unless the program's last message, whose cursor is given, is
+     * that commit. Returns false if the queue stays as it is.
      */
-open func rewind() -> Bool  {
+open func rewind(cursor: UInt64) -> Bool  {
     return try!  FfiConverterBool.lift(try! rustCall() {
         uniffiCallStatus in
     uniffi_dtt_fn_method_rawevents_rewind(
-            self.uniffiCloneHandle(),uniffiCallStatus
+            self.uniffiCloneHandle(),
+        FfiConverterUInt64.lower(cursor),uniffiCallStatus
     )
 })
 }
@@ -12618,7 +12619,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawevents_ready() != 58892) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawevents_rewind() != 6821) {
+    if (uniffi_dtt_checksum_method_rawevents_rewind() != 49409) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawevents_take() != 12153) {

@@ -1118,7 +1118,7 @@ internal object UniffiLib {
     ): Unit
     external fun uniffi_dtt_fn_method_rawevents_ready(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawevents_rewind(`ptr`: Long,uniffi_out_err: Pointer,
+    external fun uniffi_dtt_fn_method_rawevents_rewind(`ptr`: Long,`cursor`: Long,uniffi_out_err: Pointer,
     ): Byte
     external fun uniffi_dtt_fn_method_rawevents_take(`ptr`: Long,`max`: Int,uniffi_out_err: Pointer,
     ): RustBuffer.ByValue
@@ -1683,7 +1683,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawevents_ready() and 0xFFFF) != 58892) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawevents_rewind() and 0xFFFF) != 6821) {
+    if ((lib.uniffi_dtt_checksum_method_rawevents_rewind() and 0xFFFF) != 49409) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawevents_take() and 0xFFFF) != 12153) {
@@ -3855,10 +3855,10 @@ public interface RawEventsInterface {
     suspend fun `ready`(`cancel`: RawCancel?): kotlin.Boolean
 
     /**
-     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
-     * any other subscriber, which stays as it is.
+     * Lets a subscriber of `log.reader` begin again after the last commit, unless the program's last message, whose cursor is given, is
+     * that commit. Returns false if the queue stays as it is.
      */
-    fun `rewind`(): kotlin.Boolean
+    fun `rewind`(`cursor`: kotlin.ULong): kotlin.Boolean
 
     /**
      * Takes up to `max` events (at least one, if there is one), in order.
@@ -4025,15 +4025,16 @@ open class RawEvents: Disposable, AutoCloseable, RawEventsInterface
 
 
     /**
-     * Lets a subscriber of `log.reader` begin again after the last commit. If its topic is closed, it ends instead. Returns false for
-     * any other subscriber, which stays as it is.
-     */override fun `rewind`(): kotlin.Boolean {
+     * Lets a subscriber of `log.reader` begin again after the last commit, unless the program's last message, whose cursor is given, is
+     * that commit. Returns false if the queue stays as it is.
+     */override fun `rewind`(`cursor`: kotlin.ULong): kotlin.Boolean {
             return FfiConverterBoolean.lift(
     callWithHandle {
     uniffiRustCall() { _status ->
     UniffiLib.uniffi_dtt_fn_method_rawevents_rewind(
         it,
-        _status)
+
+        FfiConverterULong.lower(`cursor`),_status)
 }
     }
     )

@@ -20,7 +20,6 @@ import kotlinx.coroutines.flow.FlowCollector
 public class Events internal constructor(private val raw: RawEvents, topic: Topic) : EventsForJava(), Flow<Event>, AutoCloseable {
     private val topicUse = TopicUse(topic) { raw.end() }
     private val taken = ArrayDeque<Event>()
-    private val lastCommit = topic.lastCommit
 
     /** Set if the program's last event was a message of the log. Its handler may have failed. The lock of [taken] guards this cursor. */
     private var lastCursor: ULong? = null
@@ -49,9 +48,8 @@ public class Events internal constructor(private val raw: RawEvents, topic: Topi
     /** A loop over the events begins. */
     @JvmSynthetic
     internal fun enterLoop(): Unit = synchronized(taken) {
-        // A new queue would repeat the topic's state, and lack the waiting events that are not in the log.
-        val isUncommitted = lastCursor != null && lastCursor != lastCommit.get()
-        if (isUncommitted && raw.rewind()) taken.clear()
+        val cursor = lastCursor
+        if (cursor != null && raw.rewind(cursor)) taken.clear()
         lastCursor = null
     }
 

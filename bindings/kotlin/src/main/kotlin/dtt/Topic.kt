@@ -4,7 +4,6 @@ import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.emitAll
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.flow.toList
-import java.util.concurrent.atomic.AtomicReference
 import kotlin.contracts.ExperimentalContracts
 import kotlin.contracts.InvocationKind
 import kotlin.contracts.contract
@@ -38,10 +37,6 @@ public class Topic internal constructor(
      * protocol version 1 it is what one gossip message carries, 4,057 by default.
      */
     public val maxMessageSize: Int = raw.maxMessageSize().toInt()
-
-    /** The cursor of the last finished [commit]. */
-    @get:JvmSynthetic
-    internal val lastCommit: AtomicReference<ULong?> = AtomicReference()
 
     /** The state of the topic; null when it is closed. */
     public val state: TopicState? get() = raw.state()
@@ -474,10 +469,7 @@ public class Topic internal constructor(
      * - `SYSTEM`: the log cannot be written, as on a full disk.
      * - `CLOSED`: the topic is closed, or closing has ended the wait.
      */
-    public suspend fun commit(cursor: ULong?) {
-        native { raw.commit(cursor, null) }
-        if (cursor != null) lastCommit.set(cursor)
-    }
+    public suspend fun commit(cursor: ULong?): Unit = native { raw.commit(cursor, null) }
 
     /**
      * Publishes a file as a run of messages, with a note of up to 1,024 bytes, such as its name. Readers pass those
