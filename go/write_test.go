@@ -27,14 +27,15 @@ func beginSet(ctx context.Context, topic *dtt.Topic, key, content string) <-chan
 	return result
 }
 
-// untilGoroutinesIn waits until the stacks of all goroutines name this function so many times.
-func untilGoroutinesIn(t *testing.T, count int, function string) {
+// untilCallsWait waits until so many calls sleep until the library wakes them. A call that is merely running may not have reached the
+// library yet, and so has no place in the order of writes.
+func untilCallsWait(t *testing.T, count int) {
 	t.Helper()
 	ctx := limit(t)
 	buffer := make([]byte, 1<<20)
 	for {
 		stacks := buffer[:runtime.Stack(buffer, true)]
-		if bytes.Count(stacks, []byte(function+"(")) >= count {
+		if bytes.Count(stacks, []byte("[select]:\ndtt.wait(")) >= count {
 			return
 		}
 		ok(t, ctx.Err())
@@ -48,7 +49,7 @@ func TestAWriteThatWaitsEndsWithItsContext(t *testing.T) {
 
 	canceled, cancel := context.WithCancel(limit(t))
 	result := beginSet(canceled, topic, "key", "canceled")
-	untilGoroutinesIn(t, 1, "dtt.wait")
+	untilCallsWait(t, 1)
 	cancel()
 	is(t, <-result, context.Canceled)
 
@@ -72,9 +73,9 @@ func TestWritesThatWaitKeepTheirOrder(t *testing.T) {
 		key := fmt.Sprint("key/", round)
 		ok(t, node.Suspend())
 		first := beginSet(limit(t), topic, key, "first")
-		untilGoroutinesIn(t, 1, "dtt.wait")
+		untilCallsWait(t, 1)
 		second := beginSet(limit(t), topic, key, "second")
-		untilGoroutinesIn(t, 2, "dtt.wait")
+		untilCallsWait(t, 2)
 
 		ok(t, node.Resume())
 		ok(t, <-first)
@@ -95,7 +96,7 @@ func TestClosingEndsWritesThatWait(t *testing.T) {
 		for range 8 {
 			results = append(results, beginSet(limit(t), topic, "key", "content"))
 		}
-		untilGoroutinesIn(t, 1, "dtt.wait")
+		untilCallsWait(t, 1)
 
 		if closes == "topic" {
 			ok(t, topic.Close())
