@@ -425,7 +425,9 @@ class BaseTopic:
         return self._native.close()
 
     def _subscribed(self) -> _dtt.Queue:
-        return _subscribe(self._native)
+        if self._native.state() is None:
+            raise ClosedError("the topic is closed")
+        return self._native.subscribe()
 
     def __repr__(self) -> str:
         stands = "forked" if _wait.is_forked() else self.state or "closed"

@@ -127,7 +127,7 @@ export class Topic extends Reference<Snapshot> implements Native {
   storedAfter = noLog;
   storedBefore = noLog;
   commit = noLog;
-  lastCommit = noLog;
+  lastCommit = (): string => '0';
   flush = noLog;
   backup = noLog;
   deleteLog = noLog;
