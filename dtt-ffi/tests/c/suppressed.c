@@ -1,7 +1,14 @@
 /* For valgrind with the installed suppressions: a correct program, or with an argument one that makes two mistakes. */
+#include "descriptors.h"
 #include "test.h"
 
 static void talk(void) {
+    /* A first node starts the library's threads, whose descriptors stay. That node has no connection. */
+    dtt_testnet_t *testnet = NULL;
+    OK(dtt_testnet_new(2, &testnet, &error));
+    dtt_node_t *first = spawn_on(testnet);
+    const int before = descriptors();
+
     pair_t pair = new_pair_with("pair", "close_timeout=1min");
     dtt_events_t *events = subscribe(pair.topic[1]);
     say(pair.topic[0], "hello");
@@ -9,6 +16,12 @@ static void talk(void) {
     dtt_events_free(events);
     for (int i = 0; i < 2; i++) CLOSED(dtt_node_close(pair.node[i], &error));
     free_pair(&pair);
+
+    /* Connections end in the background. Until then, memcheck can take their send buffers for lost, and no rule can name those. */
+    for (double until = now_s() + 240; descriptors() > before; pause_ms(50)) CHECK(now_s() < until);
+    CLOSED(dtt_node_close(first, &error));
+    dtt_node_free(first);
+    dtt_testnet_free(testnet);
 }
 
 /* Passes an undefined argument, and frees no handle. */
