@@ -1,8 +1,16 @@
 /* Nodes and topics come and go, 1,000 times (or as often as the argument says), and leave nothing behind. */
-#include "descriptors.h"
 #include "test.h"
+#include <dirent.h>
 #include <stdatomic.h>
 #include <sys/resource.h>
+
+static int descriptors(void) {
+    int count = 0;
+    DIR *folder = opendir("/proc/self/fd");
+    while (folder != NULL && readdir(folder) != NULL) count++;
+    if (folder != NULL) closedir(folder);
+    return count;
+}
 
 static long memory_kib(void) {
     long pages = 0, resident = 0;

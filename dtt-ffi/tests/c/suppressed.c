@@ -1,14 +1,18 @@
 /* For valgrind with the installed suppressions: a correct program, or with an argument one that makes two mistakes. */
-#include "descriptors.h"
 #include "test.h"
+#include <sys/socket.h>
+
+/* A closed node keeps its sockets until its connections have ended. */
+static bool has_datagram_socket(void) {
+    for (int descriptor = 3; descriptor < 256; descriptor++) {
+        int type = 0;
+        socklen_t size = sizeof type;
+        if (getsockopt(descriptor, SOL_SOCKET, SO_TYPE, &type, &size) == 0 && type == SOCK_DGRAM) return true;
+    }
+    return false;
+}
 
 static void talk(void) {
-    /* A first node starts the library's threads, whose descriptors stay. That node has no connection. */
-    dtt_testnet_t *testnet = NULL;
-    OK(dtt_testnet_new(2, &testnet, &error));
-    dtt_node_t *first = spawn_on(testnet);
-    const int before = descriptors();
-
     pair_t pair = new_pair_with("pair", "close_timeout=1min");
     dtt_events_t *events = subscribe(pair.topic[1]);
     say(pair.topic[0], "hello");
@@ -17,11 +21,12 @@ static void talk(void) {
     for (int i = 0; i < 2; i++) CLOSED(dtt_node_close(pair.node[i], &error));
     free_pair(&pair);
 
-    /* Connections end in the background. Until then, memcheck can take their send buffers for lost, and no rule can name those. */
-    for (double until = now_s() + 240; descriptors() > before; pause_ms(50)) CHECK(now_s() < until);
-    CLOSED(dtt_node_close(first, &error));
-    dtt_node_free(first);
-    dtt_testnet_free(testnet);
+    /* Until the connections have ended, memcheck can take their send buffers for lost, and no rule can name those. */
+    const double until = now_s() + 240;
+    while (has_datagram_socket()) {
+        CHECK(now_s() < until);
+        pause_ms(50);
+    }
 }
 
 /* Passes an undefined argument, and frees no handle. */
