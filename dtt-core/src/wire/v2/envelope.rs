@@ -19,6 +19,7 @@ const SIGNATURE: usize = 64;
 /// Everything before the payload.
 pub(super) const HEAD: usize = 1 + 1 + 32 + 3 * 8;
 /// The most bytes after the payload: the hashes of a proof, their count, and the signature.
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(super) const MAX_TRAILER: usize = merkle::MAX_DEPTH * size_of::<merkle::Hash>() + 1 + SIGNATURE;
 
 /// What an envelope says about its message, apart from the author and the payload.
