@@ -7,7 +7,7 @@ import contextlib
 import os
 import sys
 import threading
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import AsyncIterable, Callable, Generator, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -280,6 +280,37 @@ def test_overlapping_commits_keep_their_order_and_take_no_threads(testnet: dtt.T
             assert await asyncio.to_thread(take, topic.events(PATIENCE), 1) == [b"new"]
 
     asyncio.run(main())
+
+
+def test_a_message_to_the_neighbors_waits_for_the_loop_after_overlapping_commits(program: Program) -> None:
+    async def receive(events: AsyncIterable[dtt.Event], count: int) -> list[dtt.Received]:
+        messages: list[dtt.Received] = []
+        async for event in events:
+            if isinstance(event, dtt.Received):
+                messages.append(event)
+            if len(messages) == count:
+                break
+        return messages
+
+    async def main() -> None:
+        async with dtt.Node(program.config) as node:
+            topic = await node.join(program.writer.ticket(addresses=True), log=program.log, options=READER)
+            await topic.joined()
+            messages = await receive(topic, len(SENT))
+            # The calls finish in any order, so one round could pass by chance.
+            for _ in range(10):
+                await asyncio.gather(*(topic.commit(message.cursor) for message in messages))
+                with topic.events() as witness:
+                    program.writer.broadcast_neighbors(b"ping")
+                    await receive(witness, 1)
+
+                [first] = await receive(topic, 1)
+                assert first.content == b"ping"
+
+                await asyncio.gather(*(topic.broadcast(b"stored") for _ in range(20)))
+                messages = await receive(topic, 20)
+
+    asyncio.run(asyncio.wait_for(main(), PATIENCE))
 
 
 def test_closing_a_subscription_ends_its_commit_on_a_suspended_node(program: Program) -> None:
