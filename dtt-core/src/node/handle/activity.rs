@@ -345,7 +345,7 @@ impl Inner {
         let mut topics: Vec<Topic> = all.values().flatten().filter_map(WeakTopic::upgrade_for_sync).collect();
 
         topics.retain(|topic| !topic.is_given_up());
-        if topics.iter().any(|topic| topic.state().is_some() && !topic.is_closing_without_log()) {
+        if topics.iter().any(Topic::stays_open) {
             topics.retain(|topic| !topic.is_close_reported() && !topic.is_closing_without_log());
         }
         topics

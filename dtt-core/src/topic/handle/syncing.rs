@@ -40,6 +40,11 @@ impl Topic {
         self.state().is_none() && self.inner.closer.notice() == CloseNotice::Requested
     }
 
+    /// Whether the topic runs, and the program has not begun to close it.
+    pub(crate) fn stays_open(&self) -> bool {
+        self.state().is_some() && self.inner.closer.notice() != CloseNotice::Requested
+    }
+
     /// Whether a call of `close` has begun that may wait long for an acknowledgment, and that reports the result itself.
     pub(crate) fn is_closing_without_log(&self) -> bool {
         self.inner.closer.notice() == CloseNotice::Requested && self.own_log().is_none()

@@ -352,6 +352,27 @@ fn a_sync_is_not_complete_while_the_only_topic_closes_with_an_undelivered_messag
 }
 
 #[test]
+fn a_closing_topic_with_a_log_does_not_hide_an_undelivered_message_from_sync() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let member = Machine::new(&mut world).meet(&keeper).await;
+        let unheard = member.peer.join(&Ticket::random()).await;
+        post(&unheard, "lost").await;
+
+        // A request that is not answered yet keeps the topic with the log closing for a while.
+        let mut requests = member.topic.requests().unwrap();
+        let _asking = keeper.ask(member.id(), b"question".to_vec());
+        let _unanswered = requests.next().await.unwrap();
+
+        let closing = unheard.try_close(false);
+        let node = member.peer.node.clone();
+        let report = member.call(|topic| async move { tokio::join!(topic.close(), node.sync_report(seconds(5.0))).1 });
+        assert!(!report.await.unwrap().is_complete());
+        fails(closing, "message").await;
+    });
+}
+
+#[test]
 fn a_suspended_node_wakes_to_deliver_and_is_suspended_again() {
     simulate(async |mut world| {
         let keeper = Machine::new(&mut world).found().await;
