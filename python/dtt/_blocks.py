@@ -136,7 +136,8 @@ class EndedHandle:
 
     #: The calls that also work on a closed topic.
     _STILL_WORKING = frozenset(
-        "access close cursor_before dht_health end_close_wait flush protocol stats subscribe subscribe_after ticket".split()
+        """access close cursor_before dht_health end_close_wait flush last_commit protocol stats subscribe subscribe_after
+        ticket""".split()
     )
 
     def __init__(self, handle: _dtt.Topic) -> None:

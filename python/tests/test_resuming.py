@@ -238,6 +238,18 @@ def test_a_named_readers_loop_begins_after_the_commit_of_another_handle(program:
         assert take(first, 1) == [b"3"]
 
 
+def test_a_named_readers_first_loop_may_follow_its_block_while_another_block_is_open(program: Program) -> None:
+    ticket = program.writer.ticket(addresses=True)
+    with blocking.Node(program.config) as node, node.join(ticket, log=program.log, options=READER) as outer:
+        with node.join(ticket, log=program.log, options=READER) as inner:
+            pass
+
+        # The loop may end before the engine has read all of the log.
+        taken = take(inner, len(SENT))
+        assert taken == SENT[: len(taken)]
+        assert take(outer, len(SENT)) == SENT
+
+
 @pytest.mark.parametrize("thread", [False, True])
 def test_an_exception_ends_a_named_readers_callback(
     program: Program, monkeypatch: pytest.MonkeyPatch, thread: bool
