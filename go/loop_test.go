@@ -32,3 +32,36 @@ func TestALoopOfANamedReaderGoesBackOnlyToAMessageThatIsNotCommitted(t *testing.
 		t.Errorf("the loops got %q", texts)
 	}
 }
+
+// A closed topic takes no commit, so loops that went back to the last commit would never end.
+func TestTheLoopsOfANamedReaderGoOnAfterTheNodeHasClosed(t *testing.T) {
+	t.Parallel()
+	node := newNode(t, dtt.WithLogPath(t.TempDir()+"/log"), dtt.WithLogReader("printer"))
+	topic := join(t, node)
+	sent := []string{"first", "second", "third"}
+	for _, text := range sent {
+		ok(t, topic.Broadcast(limit(t), []byte(text)))
+	}
+	ok(t, topic.Flush(limit(t)))
+
+	var texts []string
+	takeOne := func() {
+		for event, err := range topic.Events(limit(t)) {
+			ok(t, err)
+			if message, isMessage := event.(dtt.Received); isMessage {
+				texts = append(texts, string(message.Content))
+				return
+			}
+		}
+	}
+	takeOne()
+	ok(t, node.Close())
+	for range sent {
+		takeOne()
+	}
+
+	// The queue may end before the engine has read all of the log.
+	if len(texts) > len(sent) || !slices.Equal(texts, sent[:len(texts)]) {
+		t.Errorf("the loops got %q", texts)
+	}
+}

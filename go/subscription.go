@@ -67,7 +67,7 @@ type Subscription struct {
 // a break leaves the last loop comes again in the next run. With [WithLogReader], each loop begins after the last [Topic.Commit].
 func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		subscription, release, err := t.loop.take(t.Subscribe, t.lastCommit())
+		subscription, release, err := t.loop.take(t)
 		if errors.Is(err, ErrClosed) {
 			return
 		}
@@ -97,22 +97,26 @@ type loopQueue struct {
 }
 
 // take returns the subscription for a loop, and what the loop calls at its end.
-func (q *loopQueue) take(subscribe func() (*Subscription, error), lastCommit uint64) (_ *Subscription, release func(), err error) {
+func (q *loopQueue) take(topic *Topic) (_ *Subscription, release func(), err error) {
+	lastCommit := topic.lastCommit()
+	isOpen := topic.State() != StateClosed
+
 	q.lock.Lock()
 	defer q.lock.Unlock()
 	if q.isTaken || q.isClosed {
-		independent, err := subscribe()
+		independent, err := topic.Subscribe()
 		return independent, func() { independent.Close() }, err
 	}
 
 	// The last loop's body may have failed for a message. If this loop went on behind that message, its first commit would cover it.
-	if last := q.subscription; last != nil && last.isNamedReader && last.cursor != lastCommit {
+	// A closed topic takes no commit, so its queue goes on as it is.
+	if last := q.subscription; isOpen && last != nil && last.isNamedReader && last.cursor != lastCommit {
 		last.Close()
 		q.subscription = nil
 	}
 
 	if q.subscription == nil {
-		first, err := subscribe()
+		first, err := topic.Subscribe()
 		if err != nil {
 			return nil, nil, err
 		}
