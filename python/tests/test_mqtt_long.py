@@ -111,7 +111,7 @@ def test_two_sites_behind_nats_and_an_outage(sites: Sites) -> None:
 
 
 def test_5000_retained_topics(sites: Sites) -> None:
-    cabin = sites.add("cabin", "--both", "#")
+    cabin = sites.add("cabin", "--both", "#", "--refill", "#")
     home = sites.add("home", "--both", "#")
     expected = {f"sensor/{number:04}/config": f"{number:0300}" for number in range(5000)}
     # mosquitto_pub would need a process for each.
